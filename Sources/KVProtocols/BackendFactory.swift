@@ -16,6 +16,7 @@ public struct BackendFactory: Sendable {
     public let open: @Sendable (BackendContext) throws(StorageError) -> any StorageBackend
     /// Describes the backend without opening a store. It may load a library, but writes nothing.
     public let describe: Describe
+    /// The files that the backend creates in the data directory.
     package private(set) var files = BackendFiles.unknown
 
     /// The type of `describe`, which takes the configured options. Throws if the backend is unavailable on this
@@ -92,9 +93,9 @@ public struct BackendFactory: Sendable {
                 let isValid: Bool = declared.accepts(declared.convertingUnit(of: value))
                 return isValid ? nil : (name, "option \(name) must be \(declared.expectation)")
             }
-            guard let known = description.libraryOptions, name != Self.libraryOption else { return nil }
-            guard let declared = known.first(where: { $0.name == name }) else {
-                let names = known.isEmpty ? "none" : known.map(\.name).joined(separator: ", ")
+            guard let libraryOptions = description.libraryOptions, name != Self.libraryOption else { return nil }
+            guard let declared = libraryOptions.first(where: { $0.name == name }) else {
+                let names = libraryOptions.isEmpty ? "none" : libraryOptions.map(\.name).joined(separator: ", ")
                 return (name, "the plugin has no option \(name); available options: \(names)")
             }
             // A plugin receives text, so it cannot distinguish 8 from "8".
@@ -107,9 +108,10 @@ public struct BackendFactory: Sendable {
     /// option except `library` is treated as secret.
     package func secretNames(among given: [String: OptionValue]) -> Set<String> {
         var declarations: [OptionDeclaration] = declaredOptions
-        let strings: Set<String> = Set(given.filter { $0.key != Self.libraryOption && $0.value.string != nil }.keys)
+        let stringOptionNames: Set<String> = Set(
+            given.filter { $0.key != Self.libraryOption && $0.value.string != nil }.keys)
         if loadsLibrary, given.keys.contains(where: { $0 != Self.libraryOption }) {
-            do { declarations += try describe(given).libraryOptions ?? [] } catch { return strings }
+            do { declarations += try describe(given).libraryOptions ?? [] } catch { return stringOptionNames }
         }
         return Set(declarations.filter(\.isSecret).map(\.name)).intersection(given.keys)
     }

@@ -8,6 +8,7 @@ public struct ReplicationPolicy: Hashable, Sendable, Codable {
     public let write: Int
     public let read: Int
 
+    /// The default policy: three replicas, with quorums of two.
     public static let standard = ReplicationPolicy(unchecked: 3, 2, 2)
 
     /// - Throws: a `PolicyError` with the violated rule and the offending numbers.
@@ -53,6 +54,7 @@ public enum PolicyError: Error, Hashable, Sendable, CustomStringConvertible {
     case replicas(Int)
     case write(Int, replicas: Int)
     case read(Int, replicas: Int)
+    /// A read quorum and a write quorum might have no replica in common.
     case disjoint(read: Int, write: Int, replicas: Int)
 
     public var description: String {

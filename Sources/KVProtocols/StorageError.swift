@@ -62,7 +62,7 @@ public struct StorageError: Error, Sendable, CustomStringConvertible {
     }
 
     /// The error for a backend that needs `mmap` with `MAP_SHARED`, on a file system that does not support it.
-    package static func noSharedMaps(cause: String, path: String) -> StorageError {
+    package static func sharedMappingUnsupported(cause: String, path: String) -> StorageError {
         StorageError(
             .unsupported,
             "this file system cannot map files into shared memory, like some network, FUSE and virtual machine shares; "

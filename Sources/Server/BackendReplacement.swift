@@ -13,7 +13,7 @@ import Logging
 /// empty backend in the same directory, and resyncs from the other replicas while the cluster keeps serving. The
 /// directory's old content is moved aside and can be restored.
 struct BackendReplacement {
-    private static let interval = Duration.milliseconds(500)
+    private static let pollInterval = Duration.milliseconds(500)
 
     let cluster: ClusterConfiguration
     let configuration: NodeConfiguration
@@ -32,36 +32,37 @@ struct BackendReplacement {
     ///   the old data cannot be moved; `CancellationError`.
     func prepare() async throws {
         let (path, type) = (configuration.backend.path, configuration.backend.type)
-        let old = try setup.storedBackendIfDifferent()?.name
+        let previousBackendName = try setup.storedBackendIfDifferent()?.name
         // An earlier process may have been interrupted while it moved the data aside. Opening the directory would then
         // finish that move, regardless of the configured backend type.
         let isInterrupted = try DataDirectory.isBeingSetAside(path)
-        guard isInterrupted || old != nil else { return }
+        guard isInterrupted || previousBackendName != nil else { return }
         logger.notice(
             """
             backend change detected: the data directory belongs to another backend, or moving its data aside was \
             interrupted
             """,
             metadata: [
-                "kv.node": "\(configuration.name)", "found": "\(old ?? "none")", "configured": "\(type)",
+                "kv.node": "\(configuration.name)", "found": "\(previousBackendName ?? "none")",
+                "configured": "\(type)",
                 "half": "\(isInterrupted)",
             ])
         // If the data cannot be moved aside, fail now rather than after a possibly endless wait.
-        let claim = try DataDirectory.exclusiveLock(path)
-        try tryBackend()
+        let directoryLock = try DataDirectory.exclusiveLock(path)
+        try testNewBackend()
         if !isInterrupted { try setup.checkFileConflictsAfterSettingAside() }
-        claim.release()
+        directoryLock.release()
         try await awaitOtherReplicas()
-        let aside = try setup.setAside()
+        let oldDataPath = try setup.setAside()
         logger.notice(
             """
             old data moved aside, resyncing from the other replicas; delete the old data when the cluster is \
             healthy
             """,
-            metadata: ["kv.node": "\(configuration.name)", "folder": "\(aside)", "backend": "\(type)"])
+            metadata: ["kv.node": "\(configuration.name)", "folder": "\(oldDataPath)", "backend": "\(type)"])
     }
 
-    private func tryBackend() throws(StorageError) {
+    private func testNewBackend() throws(StorageError) {
         let backend = configuration.backend
         try BackendTrial.run(in: backend.path) { path throws(StorageError) in
             try BackendRegistry.open(
@@ -80,7 +81,7 @@ struct BackendReplacement {
     /// nodes are still up.
     private func awaitOtherReplicas() async throws {
         try await awaitOtherReplicas(reportObstacle: reportObstacle) {
-            try await Task.sleep(for: BackendReplacement.interval)
+            try await Task.sleep(for: BackendReplacement.pollInterval)
         }
     }
 
@@ -88,8 +89,8 @@ struct BackendReplacement {
         async throws
     {
         let configured = cluster.controlAddresses.map(\.description)
-        let known = try KnownPeers(dataDirectory: configuration.backend.path).controlAddresses()
-        let addresses = try (configured + known.filter { !configured.contains($0) }).map {
+        let savedAddresses = try KnownPeers(dataDirectory: configuration.backend.path).controlAddresses()
+        let addresses = try (configured + savedAddresses.filter { !configured.contains($0) }).map {
             try ServerAddress("\(security.scheme)://\($0)")
         }
         let directory = configuration.backend.path
@@ -109,14 +110,14 @@ struct BackendReplacement {
     /// Waits until the other replicas have not needed this node's data for `confirmationPeriod`.
     /// - Parameter timeout: the maximum wait, in addition to `confirmationPeriod`.
     /// - Returns: `false` if the wait timed out.
-    func otherReplicasAreComplete(within timeout: Duration) async throws -> Bool {
+    func waitUntilOtherReplicasAreComplete(within timeout: Duration) async throws -> Bool {
         let deadline = ContinuousClock.now + confirmationPeriod + timeout
         do {
             try await awaitOtherReplicas { reason in
                 logger.warning("waiting for the other replicas", metadata: ["reason": "\(reason)"])
             } sleepBetweenPolls: {
                 guard ContinuousClock.now < deadline else { throw TimedOut() }
-                try await Task.sleep(for: BackendReplacement.interval)
+                try await Task.sleep(for: BackendReplacement.pollInterval)
             }
             return true
         } catch is TimedOut {

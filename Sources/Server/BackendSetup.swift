@@ -74,8 +74,8 @@ struct BackendSetup: Sendable {
         // Ignore an unreadable marker: the data may be about to be moved aside because it is corrupt.
         if let marker = try? FolderMarker.type(of: path) { return BackendRegistry.files(marker: marker, in: factories) }
         guard let type = try DataDirectory.storedBackendType(of: path) else { return .unknown }
-        let isStaged = try DataDirectory.backendPath(of: path) != path
-        return isStaged ? .named([]) : BackendRegistry.files(marker: type, in: factories)
+        let isInSubdirectory = try DataDirectory.backendPath(of: path) != path
+        return isInSubdirectory ? .named([]) : BackendRegistry.files(marker: type, in: factories)
     }
 
     /// Checks that the configured backend's files would not conflict with the unrelated files that `setAside` leaves in
@@ -109,11 +109,11 @@ struct BackendSetup: Sendable {
         metadataNames: @escaping @Sendable (any StorageBackend) throws(StorageError) -> [String]
     ) async throws -> BackendChanger {
         let configuredBackend = try configuredSelection()
-        var settings = BackendChanger.Settings(partitions: partitions, metadataNames: metadataNames) {
-            path throws(StorageError) in try leftover(at: path, directory)
+        var settings = BackendChanger.Settings(partitionCount: partitions, metadataNames: metadataNames) {
+            path throws(StorageError) in try findLeftover(at: path, directory)
         }
-        (settings.reserveBytes, settings.isIdle) = (reserveBytes, isController)
-        settings.notify = { change in
+        (settings.reserveBytes, settings.hasNoWriters) = (reserveBytes, isController)
+        settings.onStatusChange = { change in
             if change.state == .finished { removeSavedOptions(except: configuredBackend) }
             log(change)
         }
@@ -125,12 +125,12 @@ struct BackendSetup: Sendable {
         } catch {
             logger.warning("failed to remove the leftovers of a backend change", metadata: ["error": "\(error)"])
         }
-        let current = changerChoice(previous ?? configuredBackend, directory)
+        let current = makeBackendChoice(previous ?? configuredBackend, directory)
         let backend = try await BackendOpening.open(in: directory, logger: logger, with: current.open)
         do throws(StorageError) {
             let hasRunBefore: Bool = isController ? !directory.isNew : try directory.hasJournal()
             if hasRunBefore, previous == nil { try rejectEmptyStoreIfOptionsChanged(backend, as: configuredBackend) }
-            try claim(backend, for: directory, hasRunBefore: hasRunBefore, isController: isController)
+            try claimStore(backend, for: directory, hasRunBefore: hasRunBefore, isController: isController)
         } catch {
             try backend.close()
             throw error
@@ -144,7 +144,7 @@ struct BackendSetup: Sendable {
                 metadata: ["error": "\(error)"])
         }
         return BackendChanger(
-            backend, as: current, changingTo: previous.map { _ in changerChoice(configuredBackend, directory) },
+            backend, as: current, changingTo: previous.map { _ in makeBackendChoice(configuredBackend, directory) },
             in: directory,
             settings: settings)
     }
@@ -158,8 +158,8 @@ struct BackendSetup: Sendable {
             type: configuredBackend.type, marker: configuredBackend.marker)
         guard backend.capabilities.durable, !previousOptions.isEmpty, previousOptions != configuredBackend.options
         else { return }
-        // Ignore a read error here, because `claim` reports it.
-        guard (try? StoreOwnership(of: backend, partitions: partitions).content().isEmpty) == true else { return }
+        // Ignore a read error here, because `claimStore` reports it.
+        guard (try? StoreOwnership(of: backend, partitions: partitions).inspect().isEmpty) == true else { return }
         throw StorageError(
             .foreign,
             "the backend's options have changed, and name an empty store; restore the previous options. To move the "
@@ -170,7 +170,7 @@ struct BackendSetup: Sendable {
     ///
     /// A node that has run before only checks the owner, because its checkpoint already identifies the directory. If
     /// its store was wiped, recording the owner would tie the store to data that the node is about to discard.
-    private func claim(
+    private func claimStore(
         _ backend: any StorageBackend, for directory: DataDirectory, hasRunBefore: Bool, isController: Bool
     )
         throws(StorageError)
@@ -200,9 +200,10 @@ struct BackendSetup: Sendable {
         }
     }
 
-    private func changerChoice(_ selection: Selection, _ directory: DataDirectory) -> BackendChanger.Choice {
+    /// Describes the selected backend to `BackendChanger`: its name, its files and how to open it.
+    private func makeBackendChoice(_ selection: Selection, _ directory: DataDirectory) -> BackendChanger.BackendSpec {
         let files = BackendRegistry.files(marker: selection.marker, in: factories)
-        return BackendChanger.Choice(type: selection.type, name: selection.name, files: files) {
+        return BackendChanger.BackendSpec(type: selection.type, name: selection.name, files: files) {
             path throws(StorageError) in
             var context = BackendContext(path: path, partitions: partitions, options: selection.options)
             context.level = directory.currentLevel
@@ -210,17 +211,22 @@ struct BackendSetup: Sendable {
         }
     }
 
-    private func leftover(at path: String, _ directory: DataDirectory) throws(StorageError) -> DataDirectory.Leftover? {
+    /// Describes the store that an earlier backend change left at `path`, so that it can be removed. Returns `nil` if
+    /// there is none.
+    private func findLeftover(at path: String, _ directory: DataDirectory) throws(StorageError) -> DataDirectory
+        .Leftover?
+    {
         guard let marker = try FolderMarker.type(of: path) else { return nil }
         // RocksDB has the same marker whether it is configured as `rocksdb` or as `plugin`, but only the `plugin`
         // options hold the library's path.
         let hasLibrary = savedOptions.options(type: "plugin", marker: marker)[BackendFactory.libraryOption] != nil
         let type = hasLibrary ? "plugin" : BackendRegistry.type(forMarker: marker) ?? "plugin"
-        let leftover = changerChoice(selection(type: type, marker: marker), directory)
+        let leftover = makeBackendChoice(selection(type: type, marker: marker), directory)
         var files = leftover.files
         if [.unknown, .everyFile].contains(files), try FolderMarker.type(of: directory.backendPath) == marker {
             // The backend does not declare its file names, so take them from the live store, which has the same type.
-            files = .named(Set(try SystemDisk().names(in: directory.backendPath).filter { !$0.hasPrefix(".backend") }))
+            files = .named(
+                Set(try SystemDisk().entryNames(in: directory.backendPath).filter { !$0.hasPrefix(".backend") }))
         }
         return DataDirectory.Leftover(files: files) { () throws(StorageError) in try leftover.open(path) }
     }

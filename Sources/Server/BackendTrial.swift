@@ -4,7 +4,7 @@ import KVProtocols
 /// Tests a backend without risk to existing data, so that problems with its options, its library or the file system
 /// appear while the previous backend's data is still in place.
 enum BackendTrial {
-    static let name = "trial"
+    static let directoryName = "trial"
 
     /// Opens the backend in a temporary directory in `.kv`, passes it to `check`, and always removes that directory.
     /// The caller holds the lock on `directory`.
@@ -14,22 +14,22 @@ enum BackendTrial {
         in directory: String, open: (_ path: String) throws(StorageError) -> any StorageBackend,
         check: (any StorageBackend) throws(StorageError) -> Void
     ) throws(StorageError) {
-        let trial = "\(directory)/.kv/\(name)"
-        try remove(trial)
-        try mappingFileErrors("cannot create a temporary directory to test the new backend", trial) {
+        let trialPath = "\(directory)/.kv/\(directoryName)"
+        try remove(trialPath)
+        try mappingFileErrors("cannot create a temporary directory to test the new backend", trialPath) {
             try FileManager.default.createDirectory(
-                atPath: trial, withIntermediateDirectories: false, attributes: [.posixPermissions: 0o700])
+                atPath: trialPath, withIntermediateDirectories: false, attributes: [.posixPermissions: 0o700])
         }
         let outcome = Result { () throws(StorageError) in
-            let backend = try open(trial)
+            let backend = try open(trialPath)
             let checkResult = Result { () throws(StorageError) in try check(backend) }
-            let closing = Result { () throws(StorageError) in try backend.close() }
+            let closeResult = Result { () throws(StorageError) in try backend.close() }
             try checkResult.get()
-            try closing.get()
+            try closeResult.get()
         }
-        let removal = Result { () throws(StorageError) in try remove(trial) }
+        let removalResult = Result { () throws(StorageError) in try remove(trialPath) }
         try outcome.get()
-        try removal.get()
+        try removalResult.get()
     }
 
     private static func remove(_ path: String) throws(StorageError) {
@@ -40,13 +40,13 @@ enum BackendTrial {
     }
 
     /// Runs `body`, and converts a Foundation error into a `StorageError`.
-    private static func mappingFileErrors(_ what: String, _ path: String, _ body: () throws -> Void)
+    private static func mappingFileErrors(_ message: String, _ path: String, _ body: () throws -> Void)
         throws(StorageError)
     {
         do {
             try body()
         } catch {
-            throw StorageError(.io, what, cause: "\(error)", path: path)
+            throw StorageError(.io, message, cause: "\(error)", path: path)
         }
     }
 }

@@ -12,14 +12,14 @@ import Synchronization
 /// node that would create a cluster), which the existing cluster may be unable to reach. A node that a recovery has
 /// dropped from the cluster, but that has kept its data, stops serving when it receives a copy.
 final class ClusterBeacon: ControllerLink {
-    /// `interval`, `maximumReceivers` and the heartbeat timeout together limit the number of copies in flight.
-    private static let interval = Duration.milliseconds(400)
+    /// `minSendInterval`, `maximumReceivers` and the heartbeat timeout together limit the number of copies in flight.
+    private static let minSendInterval = Duration.milliseconds(400)
     private static let maximumReceivers = 8
 
     private let base: FailoverControllerLink
     private let expectsCluster: Bool
     private let embeddedController: @Sendable () -> EmbeddedController?
-    private let dueAt = Mutex(ContinuousClock.now)
+    private let nextSendAt = Mutex(ContinuousClock.now)
 
     /// - Parameters:
     ///   - expectsCluster: see `ControllerSettings.expectsCluster`.
@@ -40,7 +40,7 @@ final class ClusterBeacon: ControllerLink {
             var copy: Heartbeat = heartbeat
             (copy.audit, copy.holdings) = (nil, nil)
             for address in addresses.shuffled().prefix(Self.maximumReceivers) {
-                let link = base.link(address)
+                let link = base.makeLink(address)
                 // The receiver is down or is not the controller, so an error is the expected result.
                 Task { [copy] in _ = try? await link.heartbeat(copy) }
             }
@@ -61,14 +61,15 @@ final class ClusterBeacon: ControllerLink {
         // If this node joined by invitation and now runs the controller, it also contacts the nodes that are down.
         // Their configuration files do not list this node, so they could not find it.
         guard heartbeat.ticket != nil, status.term != nil else { return dropped }
-        return dropped + map.nodes.filter { $0.id != heartbeat.node && !status.connected.contains($0.id) }
+        return dropped + map.nodes.filter { $0.id != heartbeat.node && !status.connectedPeers.contains($0.id) }
     }
 
+    /// Returns whether copies may be sent now. If so, the next copies must wait for `minSendInterval`.
     private func claimSendSlot() -> Bool {
         let now = ContinuousClock.now
-        return dueAt.locked { due in
+        return nextSendAt.locked { due in
             guard now >= due else { return false }
-            due = now + Self.interval
+            due = now + Self.minSendInterval
             return true
         }
     }

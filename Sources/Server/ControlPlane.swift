@@ -16,19 +16,19 @@ import Synchronization
 final class ControlPlane: Sendable {
     private let cluster: ClusterConfiguration
     private let node: NodeConfiguration
-    private let directory: ControllerDirectory
+    private let controllerDirectory: ControllerDirectory
     private let mayCreateCluster: Bool
     private let settings: ControllerSettings
-    let rollout: RolloutGate
-    let notes: HostNotes
+    let rolloutGate: RolloutGate
+    let hostNotes: HostNotes
     private let embeddedController = Mutex<EmbeddedController?>(nil)
 
-    init(cluster: ClusterConfiguration, node: NodeConfiguration, notes: HostNotes, host: (any NodeHost)?) throws {
-        self.notes = notes
+    init(cluster: ClusterConfiguration, node: NodeConfiguration, hostNotes: HostNotes, host: (any NodeHost)?) throws {
+        self.hostNotes = hostNotes
         var settings = ControllerSettings(cluster)
         settings.hasNoPredecessor = host?.hasNoPredecessor ?? false
         let peers = KnownPeers(dataDirectory: node.backend.path)
-        let known = try peers.controlAddresses()
+        let savedAddresses = try peers.controlAddresses()
         settings.expectsCluster = peers.fileExists
         self.settings = settings
         mayCreateCluster = cluster.isFounder(node)
@@ -36,22 +36,24 @@ final class ControlPlane: Sendable {
         self.node = node
         // Determine which node a rolling restart stops after this one. A Kubernetes StatefulSet restarts its pods from
         // the last to the first, whereas an application that embeds the node may be deployed in any order.
-        let earlier: [NodeConfiguration] = cluster.nodes.prefix { $0.name != node.name }
-        rollout = RolloutGate(next: host == nil ? earlier.last?.name : Rollout.anyNode, heartbeat: cluster.heartbeat)
-        directory = ControllerDirectory(
-            own: node.control?.advertise.description, separate: cluster.controller?.advertise.description,
-            configured: cluster.nodes.compactMap { $0.control?.advertise.description } + known,
-            names: cluster.nodes.reduce(into: [:]) { $0[$1.name] = $1.control?.advertise.description },
-            heartbeat: cluster.heartbeat)
+        let precedingNodes: [NodeConfiguration] = cluster.nodes.prefix { $0.name != node.name }
+        rolloutGate = RolloutGate(
+            nextNode: host == nil ? precedingNodes.last?.name : Rollout.anyNode, heartbeatInterval: cluster.heartbeat)
+        controllerDirectory = ControllerDirectory(
+            localAddress: node.control?.advertise.description,
+            separateControllerAddress: cluster.controller?.advertise.description,
+            configuredAddresses: cluster.nodes.compactMap { $0.control?.advertise.description } + savedAddresses,
+            addressesByName: cluster.nodes.reduce(into: [:]) { $0[$1.name] = $1.control?.advertise.description },
+            heartbeatInterval: cluster.heartbeat)
     }
 
     /// Creates the link that sends heartbeats to the active controller.
     /// - Parameter template: the link that is copied for each controller address.
-    func link(_ template: HTTPControllerLink) -> any ControllerLink {
-        let failover = FailoverControllerLink(directory: directory) { [self] address in
+    func makeLink(_ template: HTTPControllerLink) -> any ControllerLink {
+        let failover = FailoverControllerLink(directory: controllerDirectory) { [self] address in
             var link = template
             link.address = address
-            if address == directory.own { link.local = embeddedController.locked { $0 } }
+            if address == controllerDirectory.localAddress { link.localController = embeddedController.locked { $0 } }
             return link
         }
         return ClusterBeacon(failover, expectsCluster: settings.expectsCluster) { [self] in
@@ -62,21 +64,24 @@ final class ControlPlane: Sendable {
     /// Connects to the node's system partition, and creates the embedded controller if the node has a control port.
     /// Call once, before the node runs.
     /// - Returns: the control port's service, if any. It must keep running until the node has transferred leadership.
-    func attach(_ host: Node, security: ServerSecurity, budget: ResourceBudget, logger: Logger) -> [any Service] {
-        directory.attach(host.system)
+    func attach(_ runningNode: Node, security: ServerSecurity, budget: ResourceBudget, logger: Logger) -> [any Service]
+    {
+        controllerDirectory.attach(runningNode.systemPartition)
         guard let port = node.control else { return [] }
         let controller = EmbeddedController(
-            name: node.name, settings: settings, mayCreateCluster: mayCreateCluster, system: host.system,
-            logger: logger, transfer: host.controllerTransfer)
+            name: node.name, settings: settings, mayCreateCluster: mayCreateCluster,
+            system: runningNode.systemPartition,
+            logger: logger, transfer: runningNode.transferControllerLeadership)
         embeddedController.locked { $0 = controller }
         let service = EmbeddedService(
-            controller, directory: directory, settings: settings,
-            own: NodeEndpoint(name: node.name, address: node.advertise.description),
+            controller, directory: controllerDirectory, settings: settings,
+            localNode: NodeEndpoint(name: node.name, address: node.advertise.description),
             applyRevocations: { security.access?.applyRevocations(of: $0, isVerified: $1) },
             readinessObstacle: {
-                let status = await host.status()
+                let status = await runningNode.status()
                 return status.isReady ? nil : "\(status.name): " + status.reasons.joined(separator: "; ")
-            }, rolloutObstacle: { [rollout] in rollout.obstacle }, hostNotes: { [notes] in notes.all }, logger: logger)
+            }, rolloutObstacle: { [rolloutGate] in rolloutGate.obstacle },
+            hostNotes: { [hostNotes] in hostNotes.currentNotes }, logger: logger)
         return [
             ControlPort(controller: controller) { [cluster] loops in
                 cluster.controlServer(service, on: port.listen, security, budget, loops, logger) {
@@ -100,7 +105,7 @@ final class ControlPlane: Sendable {
             try await withThrowingTaskGroup(of: Void.self) { group in
                 defer { group.cancelAll() }
                 group.addTask { await controller.run() }
-                try await ServerProcess.withLoops(1) { try await server($0).run() }
+                try await ServerProcess.withEventLoops(1) { try await server($0).run() }
             }
         }
     }

@@ -18,7 +18,7 @@ extension ControllerSettings {
         allowsBootstrap = cluster.allowBootstrap
         isolatesZones = cluster.isolateZones
         isNetworked = cluster.nodes.contains { !$0.advertise.isLoopback }
-        isSecured = cluster.securityDirectory != nil
+        usesTLS = cluster.securityDirectory != nil
         firstControlAddress = cluster.controlAddresses[0].description
         joinTemplate = JoinConfiguration.template(of: cluster)
         for node in cluster.nodes where !node.publicURL.hasSuffix("://\(node.advertise)") {
@@ -38,7 +38,8 @@ extension ClusterConfiguration {
             hosts: AcceptedHosts(acceptedHosts), security: security,
             maximumBodyLength: nodes.map(\.limits.maxBodyBytes).max() ?? 0,
             maximumRedisValueLength: nodes.map(\.limits.maxRedisValueBytes).max() ?? 0,
-            maximumStreams: budget.forwardedStreams(configured: nodes.map(\.limits.maxStreams)), eventLoopGroup: loops,
+            maximumStreams: budget.maximumForwardedStreams(configured: nodes.map(\.limits.maxStreams)),
+            eventLoopGroup: loops,
             logger: logger,
             onBound: { _ in onBound() })
     }

@@ -27,7 +27,7 @@ package struct ControllerProcess {
         self.cluster = cluster
         self.configuration = configuration
         self.factories = factories
-        logger = ProcessLog.logger(configuration.log)
+        logger = ProcessLogHandler.logger(configuration.log)
     }
 
     /// Serves until the process receives a stop request.
@@ -42,7 +42,7 @@ package struct ControllerProcess {
                 .damaged,
                 """
                 the controller's data directory is corrupt. Run `kv rejoin controller --as-new --data-dir \
-                \(Wording.shellWord(DataDirectory.canonicalPath(of: configuration.backend.path)))`, restart the controller, and \
+                \(Wording.shellQuoted(DataDirectory.canonicalPath(of: configuration.backend.path)))`, restart the controller, and \
                 run `kv recover` to rebuild the cluster map from the nodes
                 """, cause: error.description, path: configuration.backend.path)
         }
@@ -53,39 +53,39 @@ package struct ControllerProcess {
         let setup = BackendSetup(
             configuration: configuration.backend, factories: factories, partitions: cluster.partitions, logger: logger)
         let previous = try setup.previousBackend()
-        let directory = try await StartRetry.whileFull(logger) {
+        let directory = try await StartRetry.retryWhileDiskIsFull(logger) {
             try DataDirectory(
                 path: configuration.backend.path, backendType: previous?.type ?? configuration.backend.type)
         }
         DirectoryReport(directory).log(to: logger)
         try security.access?.loadClusterTokens(inDataDirectory: directory.path)
-        let changer = try await StartRetry.whileFull(logger) {
+        let changer = try await StartRetry.retryWhileDiskIsFull(logger) {
             try await setup.open(in: directory, previous: previous, isController: true) {
                 backend throws(StorageError) in
                 try Controller.metadataNames(in: backend)
             }
         }
         // The state is small, so convert it synchronously. If that fails, the controller keeps its previous backend.
-        changer.finishNow()
+        changer.attemptChange()
         let backend = changer.backend
         try ServerProcess.requireDurable(backend, type: configuration.backend.type, in: cluster)
         var settings = ControllerSettings(cluster)
         settings.expectsCluster = KnownPeers(dataDirectory: directory.path).fileExists
-        let controller = try await StartRetry.whileFull(logger) { [settings] in
+        let controller = try await StartRetry.retryWhileDiskIsFull(logger) { [settings] in
             try Controller(settings: settings, backend: BallastBackend(backend, directory.ballast), logger: logger)
         }
-        let tokens = ControllerTokens(controller: controller, security: security, logger: logger)
+        let tokens = ControllerTokenSync(controller: controller, security: security, logger: logger)
         let notes = HostNotes(
             listening: [configuration.listen], advertised: [configuration.advertise],
             certificates: security.certificates, logger: logger)
-        try await ServerProcess.withLoops(ServerProcess.httpThreads) { loops in
+        try await ServerProcess.withEventLoops(ServerProcess.httpThreadCount) { loops in
             try await ServerProcess.run(
                 core: {
-                    async let watching: Void = Self.reportHostHealth(
+                    async let healthReporting: Void = Self.reportHostHealth(
                         directory.ballast, security.access, notes, for: controller)
-                    async let sharing: Void = tokens.run()
+                    async let tokenSync: Void = tokens.run()
                     await controller.run()
-                    _ = await (watching, sharing)
+                    _ = await (healthReporting, tokenSync)
                 }, listeners: [makeServer(controller, security, loops)], security: security,
                 logger: logger,
                 owner: .process(stopsOnEndOfInput: stopOnEndOfInput), leave: { await controller.stopFailureDetection() }
@@ -104,7 +104,7 @@ package struct ControllerProcess {
         while !Task.isCancelled {
             await controller.note(diskIsFull: ballast.isShort)
             await controller.note(tokenError: access?.reloadError)
-            await controller.note(hostNotes: notes.all)
+            await controller.note(hostNotes: notes.currentNotes)
             do { try await Task.sleep(for: .seconds(1)) } catch { return }
         }
     }

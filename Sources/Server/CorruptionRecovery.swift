@@ -7,64 +7,70 @@ import Logging
 /// the controller has confirmed that the peers' replicas are complete.
 struct CorruptionRecovery {
     /// Thrown when the node has stopped and its data can be quarantined.
-    struct Rebuild: Error {
+    struct RebuildRequired: Error {
         let reason: String
     }
 
     private static let pollInterval = Duration.milliseconds(100)
 
-    private let peers: BackendReplacement
+    /// Provides the node's configuration, and waits until the other replicas are complete.
+    private let replacement: BackendReplacement
     private let marker: CorruptionMarker
     private let logger: Logger
     let quarantine: DataQuarantine
 
-    init(_ peers: BackendReplacement) {
-        var logger = peers.logger
-        logger[metadataKey: "kv.node"] = "\(peers.configuration.name)"
-        self.peers = peers
+    init(_ replacement: BackendReplacement) {
+        var logger = replacement.logger
+        logger[metadataKey: "kv.node"] = "\(replacement.configuration.name)"
+        self.replacement = replacement
         self.logger = logger
-        marker = CorruptionMarker(dataDirectory: peers.configuration.backend.path)
-        quarantine = DataQuarantine(path: peers.configuration.backend.path, logger: logger) {
-            [setup = peers.setup] () throws(StorageError) in try setup.storedFiles()
+        marker = CorruptionMarker(dataDirectory: replacement.configuration.backend.path)
+        quarantine = DataQuarantine(path: replacement.configuration.backend.path, logger: logger) {
+            [setup = replacement.setup] () throws(StorageError) in try setup.storedFiles()
         }
     }
 
     /// Whether the data can be rebuilt from peers. With a write quorum of 1, the peers may lack writes that only this
     /// node has acknowledged.
     private var canRebuild: Bool {
-        peers.cluster.policy.write > 1
-            && (peers.cluster.nodes.count > 1 || KnownPeers(dataDirectory: peers.configuration.backend.path).fileExists)
+        replacement.cluster.policy.write > 1
+            && (replacement.cluster.nodes.count > 1
+                || KnownPeers(dataDirectory: replacement.configuration.backend.path).fileExists)
     }
 
     /// How long to wait for the other replicas: 30 seconds by default, which lets nodes that were restarted together
     /// catch up.
-    private var timeout: Duration { peers.cluster.failAfter * 10 }
+    private var otherReplicasTimeout: Duration { replacement.cluster.failAfter * 10 }
 
-    private func previouslyFoundCorruption() throws(StorageError) -> String? {
+    private func recordedCorruptionReason() throws(StorageError) -> String? {
         guard canRebuild else { return nil }
         if let reason = try marker.reason() { return reason }
-        return try marker.crashes() > 0 ? "it crashed during a write" : nil
+        return try marker.crashCount() > 0 ? "it crashed during a write" : nil
     }
 
     /// Resumes the recovery from corruption that an earlier process found. Call before opening the backend, because
     /// opening may no longer work. Waits only briefly for the other replicas to be complete, because they may need this
     /// node to start.
-    /// - Throws: `Rebuild`, `StorageError`, `CancellationError`.
+    /// - Throws: `RebuildRequired`, `StorageError`, `CancellationError`.
     func resume() async throws {
-        guard let reason = try previouslyFoundCorruption() else { return }
+        guard let reason = try recordedCorruptionReason() else { return }
         logCorruption(reason)
-        if try await peers.otherReplicasAreComplete(within: peers.cluster.failAfter) { throw Rebuild(reason: reason) }
+        if try await replacement.waitUntilOtherReplicasAreComplete(within: replacement.cluster.failAfter) {
+            throw RebuildRequired(reason: reason)
+        }
     }
 
     func monitor(_ backend: any StorageBackend) throws(StorageError) -> MonitoredBackend {
-        try MonitoredBackend(backend, marker: marker, corruptionReason: previouslyFoundCorruption())
+        try MonitoredBackend(backend, marker: marker, corruptionReason: recordedCorruptionReason())
     }
 
     /// Quarantines data that is too corrupt for the node to start.
     /// - Throws: the corruption error if the peers need the data or it cannot be moved; `CancellationError`.
-    func quarantineAtStartup(_ corruption: CorruptData) async throws {
+    func quarantineAtStartup(_ corruption: CorruptDataError) async throws {
         logCorruption(corruption.error.description)
-        guard canRebuild, try await peers.otherReplicasAreComplete(within: timeout) else { throw corruption.error }
+        guard canRebuild, try await replacement.waitUntilOtherReplicasAreComplete(within: otherReplicasTimeout) else {
+            throw corruption.error
+        }
         do throws(StorageError) {
             try quarantine.moveData(reason: corruption.error.description)
         } catch {
@@ -76,43 +82,45 @@ struct CorruptionRecovery {
     /// Runs `node` until the task is cancelled. If the backend turns out to be corrupt, the node keeps serving as well
     /// as it can until the other replicas are complete, and is then stopped.
     /// - Parameter leave: transfers the node's work to its peers before the node is stopped.
-    /// - Throws: `Rebuild`, or the errors of `node`.
+    /// - Throws: `RebuildRequired`, or the errors of `node`.
     func supervise(
         _ backend: MonitoredBackend, node: @escaping @Sendable () async throws -> Void,
         leave: @escaping @Sendable () async -> Void
     ) async throws {
-        let running = Task { try await node() }
-        let watching = Task { () throws -> String? in
-            guard let reason = try await awaitRebuild(of: backend) else { return nil }
+        let nodeTask = Task { try await node() }
+        let rebuildTask = Task { () throws -> String? in
+            guard let reason = try await waitUntilReadyToRebuild(of: backend) else { return nil }
             await leave()
-            running.cancel()
+            nodeTask.cancel()
             return reason
         }
         let outcome = await withTaskCancellationHandler {
-            await running.result
+            await nodeTask.result
         } onCancel: {
-            running.cancel()
+            nodeTask.cancel()
         }
-        watching.cancel()
+        rebuildTask.cancel()
         // If a rebuild follows, ignore the node's error, because the final flush to a corrupt backend usually fails.
-        if case .success(let reason?) = await watching.result, !Task.isCancelled { throw Rebuild(reason: reason) }
-        if canRebuild, let reason = backend.corruptionReason { quarantine.record(reason) }
+        if case .success(let reason?) = await rebuildTask.result, !Task.isCancelled {
+            throw RebuildRequired(reason: reason)
+        }
+        if canRebuild, let reason = backend.corruptionReason { quarantine.recordCorruption(reason) }
         try outcome.get()
         // A clean stop has flushed the whole journal to the backend, including any write that had crashed an earlier
         // process. Those crashes therefore no longer indicate corruption.
-        try marker.resetCrashes()
+        try marker.resetCrashCount()
     }
 
     /// Waits until corruption is found and the other replicas are complete, and returns a description of the
     /// corruption. Returns `nil` if the node cannot be rebuilt.
-    private func awaitRebuild(of backend: MonitoredBackend) async throws -> String? {
+    private func waitUntilReadyToRebuild(of backend: MonitoredBackend) async throws -> String? {
         while true {
             try await Task.sleep(for: Self.pollInterval)
             guard let reason = backend.corruptionReason else { continue }
             logCorruption(reason)
             guard canRebuild else { return nil }
-            quarantine.record(reason)
-            while try await !peers.otherReplicasAreComplete(within: timeout) {}
+            quarantine.recordCorruption(reason)
+            while try await !replacement.waitUntilOtherReplicasAreComplete(within: otherReplicasTimeout) {}
             return reason
         }
     }

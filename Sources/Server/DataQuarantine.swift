@@ -11,11 +11,11 @@ struct DataQuarantine {
     let path: String
     let logger: Logger
     /// Returns the entries of the data directory that belong to the backend.
-    var files: @Sendable () throws(StorageError) -> BackendFiles = { .unknown }
+    var backendFiles: @Sendable () throws(StorageError) -> BackendFiles = { .unknown }
 
     /// Records the corruption on disk, so that it is known after a restart. A failure is only logged, because the
     /// rebuild does not depend on the record.
-    func record(_ reason: String) {
+    func recordCorruption(_ reason: String) {
         do {
             try CorruptionMarker(dataDirectory: path).record(reason)
         } catch {
@@ -32,11 +32,11 @@ struct DataQuarantine {
         } catch {
             logger.warning("failed to delete old corrupt data", metadata: ["error": "\(error)"])
         }
-        record(reason)
-        let aside = try DataDirectory.setAside(path, files: files())
+        recordCorruption(reason)
+        let quarantinePath = try DataDirectory.setAside(path, files: backendFiles())
         logger.warning(
             "corrupt data quarantined, rebuilding from the other replicas; delete it when the cluster is healthy",
-            metadata: ["folder": "\(aside)"])
+            metadata: ["folder": "\(quarantinePath)"])
     }
 
     private func deleteOldestCopies() throws {

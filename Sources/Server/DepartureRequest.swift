@@ -9,12 +9,12 @@ import Synchronization
 /// it.
 package final class DepartureRequest: HeartbeatContributor {
     private struct State {
-        var callers: Int = 0
+        var waitingCallerCount: Int = 0
         var progress = Departure(.draining, "no controller has responded")
 
         /// Whether heartbeats carry the request. They stop carrying it once the controller has rejected it, because
         /// repeating it could start a drain that the caller believes was rejected.
-        var isRequesting: Bool { callers > 0 && progress.state == .draining }
+        var isRequesting: Bool { waitingCallerCount > 0 && progress.state == .draining }
     }
 
     private let state = Mutex(State())
@@ -27,13 +27,13 @@ package final class DepartureRequest: HeartbeatContributor {
     /// Registers a caller that waits for the departure. Balance each call with a call to `end`.
     package func begin() {
         state.locked { state in
-            if state.callers == 0 { state = State() }
-            state.callers += 1
+            if state.waitingCallerCount == 0 { state = State() }
+            state.waitingCallerCount += 1
         }
     }
 
     /// Unregisters a caller. Does not cancel a drain that has started.
-    package func end() { state.locked { $0.callers -= 1 } }
+    package func end() { state.locked { $0.waitingCallerCount -= 1 } }
 
     func fill(_ heartbeat: inout Heartbeat) {
         if state.locked({ $0.isRequesting }) { heartbeat.isLeaving = true }
@@ -41,10 +41,10 @@ package final class DepartureRequest: HeartbeatContributor {
 
     func observe(_ reply: HeartbeatReply?, to heartbeat: Heartbeat) {
         guard heartbeat.isLeaving == true, let reply, reply.isRelay != true else { return }
-        let ignored: String =
+        let notAcceptedReason: String =
             reply.verdict == .refused
             ? "the controller rejects this node: \(reply.reason)"
             : "the controller has not accepted the request; one before release 0.5.0 needs `kv remove`"
-        state.locked { if $0.isRequesting { $0.progress = reply.departure ?? Departure(.draining, ignored) } }
+        state.locked { if $0.isRequesting { $0.progress = reply.departure ?? Departure(.draining, notAcceptedReason) } }
     }
 }

@@ -38,7 +38,7 @@ package struct DirectoryReport {
     }
 
     /// The lines that `kv up` prints about a cluster's data directories before it starts anything.
-    package static func lines(of cluster: ClusterConfiguration) -> [String] {
+    package static func startupLines(for cluster: ClusterConfiguration) -> [String] {
         let controller = cluster.controller.map { [("controller", $0.backend)] } ?? []
         let backends = controller + cluster.nodes.map { ($0.name, $0.backend) }
         let reports = backends.map { ($0.0, DirectoryReport(path: $0.1.path)) }

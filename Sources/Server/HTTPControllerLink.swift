@@ -19,7 +19,7 @@ struct HTTPControllerLink: ControllerLink {
     /// The timeout of a heartbeat. It is short, because the next heartbeat follows soon.
     static let timeout = TimeAmount.seconds(2)
     /// The response size limit in bytes. A response holds at most one cluster map.
-    static let maximumResponseLength = 16 << 20
+    static let maximumResponseBytes = 16 << 20
 
     /// `http` or `https`.
     let scheme: String
@@ -29,12 +29,12 @@ struct HTTPControllerLink: ControllerLink {
     let certificates: ClusterCertificates?
     /// The controller at `address`, if it is in this process. It is called directly, because a node cannot always reach
     /// its own advertised address.
-    var local: EmbeddedController?
+    var localController: EmbeddedController?
 
     /// Calls `body` with a client for one frequently used address, and shuts the client down afterwards, even after an
     /// error. The client has its own event loop, so that heartbeats can report that the node's core is blocked.
     static func withClient(_ tlsSettings: TLSConfiguration?, _ body: (HTTPClient) async throws -> Void) async throws {
-        try await ServerProcess.withLoops(1) { try await withClient($0, tlsSettings, body) }
+        try await ServerProcess.withEventLoops(1) { try await withClient($0, tlsSettings, body) }
     }
 
     private static func withClient(
@@ -53,10 +53,10 @@ struct HTTPControllerLink: ControllerLink {
     }
 
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
-        guard let local else { return try await post(heartbeat) }
+        guard let localController else { return try await post(heartbeat) }
         do {
             // A blocked local controller must not delay the search for another controller.
-            return try await abandonable { try await local.heartbeat(heartbeat) }
+            return try await abandonable { try await localController.heartbeat(heartbeat) }
         } catch let error as ControllerError {
             guard error.code == .notActive else { throw ControllerLinkError(address: address, reason: error.message) }
             throw ControllerRedirect(address: nil)
@@ -76,7 +76,7 @@ struct HTTPControllerLink: ControllerLink {
             let response = try await client.execute(request, deadline: .now() + HTTPControllerLink.timeout)
             status = response.status
             location = response.headers.first(name: "location")
-            body = try await response.body.collect(upTo: HTTPControllerLink.maximumResponseLength)
+            body = try await response.body.collect(upTo: HTTPControllerLink.maximumResponseBytes)
         } catch let error as CancellationError {
             throw error
         } catch {
@@ -91,7 +91,7 @@ struct HTTPControllerLink: ControllerLink {
             throw ControllerLinkError(address: address, reason: "status \(status.code)\(detail)")
         }
         do {
-            return try JSONDecoder().decode(HeartbeatReply.self, from: Data(body.readableBytesView)).checked()
+            return try JSONDecoder().decode(HeartbeatReply.self, from: Data(body.readableBytesView)).validated()
         } catch let error as RangeError {
             throw ControllerLinkError(address: address, reason: "the response is invalid: \(error)")
         } catch {

@@ -39,7 +39,7 @@ struct ContributingLink: ControllerLink {
 /// when it decides whether another node may discard its data.
 extension MonitoredBackend: HeartbeatContributor {
     func fill(_ heartbeat: inout Heartbeat) {
-        if let report = heartbeat.corruption { note(report) }
+        if let report = heartbeat.corruption { recordQuarantines(report) }
         guard let corruptionReason else { return }
         let reported = heartbeat.health.reasons.first { $0.hasSuffix(corruptionReason) }
         let message = reported ?? "the backend is corrupt: \(corruptionReason)"
@@ -49,7 +49,7 @@ extension MonitoredBackend: HeartbeatContributor {
 }
 
 /// Reports the backend's conversions and compactions, and forwards the controller's compaction requests to `changer`.
-struct BackendChangeReport: HeartbeatContributor {
+struct BackendChangeReporter: HeartbeatContributor {
     let changer: BackendChanger
 
     func fill(_ heartbeat: inout Heartbeat) {
@@ -63,13 +63,13 @@ struct BackendChangeReport: HeartbeatContributor {
 }
 
 /// Reports when the certificates expire, and any failure to reload the tokens.
-struct CredentialReport: HeartbeatContributor {
+struct CredentialReporter: HeartbeatContributor {
     let certificates: ClusterCertificates?
     let access: AccessControl?
 
     func fill(_ heartbeat: inout Heartbeat) {
-        heartbeat.certificateEnd = certificates.map { UInt64(max(0, $0.end.timeIntervalSince1970)) }
-        heartbeat.caExpiry = certificates.map { UInt64(max(0, $0.caExpiry.timeIntervalSince1970)) }
+        heartbeat.certificateEnd = certificates.map { UInt64(max(0, $0.expiresAt.timeIntervalSince1970)) }
+        heartbeat.caExpiry = certificates.map { UInt64(max(0, $0.caExpiresAt.timeIntervalSince1970)) }
         if let error = access?.reloadError {
             heartbeat.health.reasons.append("cannot reload its tokens, so revoked tokens stay valid: \(error)")
         }

@@ -8,9 +8,9 @@ import NIOCore
 /// count as degraded, because the node can still store and replicate data.
 struct HostNotes: HeartbeatContributor {
     /// How long the note about lost log lines remains after the latest loss.
-    private static let lossLifetime = Duration.seconds(3_600)
+    private static let lostLogLinesNoteLifetime = Duration.seconds(3_600)
     /// The maximum length of a note in bytes, so that a long path cannot make the controller reject the heartbeat.
-    private static let maximumLength = 1_000
+    private static let maximumNoteBytes = 1_000
 
     private let certificates: ClusterCertificates?
     private let advertisedHosts: [String]
@@ -23,21 +23,21 @@ struct HostNotes: HeartbeatContributor {
         self.certificates = certificates
         advertisedHosts = Set(advertised.compactMap { $0?.host }).sorted()
         loopbackNote = listening.compactMap(\.self).lazy.compactMap(Self.loopbackNote).first
-        for note in [loopbackNote, addressNote].compactMap(\.self) { logger.warning("this process \(note)") }
+        for note in [loopbackNote, certificateHostsNote].compactMap(\.self) { logger.warning("this process \(note)") }
     }
 
     /// The current notes. Each continues a sentence that begins with the process's name.
-    var all: [String] {
-        [loopbackNote, certificates?.problem, addressNote, lossNote].compactMap { note in
-            note.map { String(decoding: $0.utf8.prefix(Self.maximumLength), as: UTF8.self) }
+    var currentNotes: [String] {
+        [loopbackNote, certificates?.problem, certificateHostsNote, lostLogLinesNote].compactMap { note in
+            note.map { String(decoding: $0.utf8.prefix(Self.maximumNoteBytes), as: UTF8.self) }
         }
     }
 
     func fill(_ heartbeat: inout Heartbeat) {
-        if case let notes = all, !notes.isEmpty { heartbeat.notes = notes }
+        if case let notes = currentNotes, !notes.isEmpty { heartbeat.notes = notes }
     }
 
-    private var addressNote: String? {
+    private var certificateHostsNote: String? {
         guard let uncoveredHosts = certificates?.uncoveredHosts(advertisedHosts), !uncoveredHosts.isEmpty else {
             return nil
         }
@@ -46,9 +46,11 @@ struct HostNotes: HeartbeatContributor {
             + "there. Run kv security init --renew, and copy the new files to its machine"
     }
 
-    private var lossNote: String? {
-        guard let loss = LogWriter.standard.loss, .now < loss.latest + Self.lossLifetime else { return nil }
-        return "has lost \(loss.lines) of its log lines, because its standard error was blocked or failed. Check the "
+    private var lostLogLinesNote: String? {
+        guard let loss = LogWriter.shared.lostLines, .now < loss.lastLostAt + Self.lostLogLinesNoteLifetime else {
+            return nil
+        }
+        return "has lost \(loss.count) of its log lines, because its standard error was blocked or failed. Check the "
             + "program or disk that receives the log"
     }
 
@@ -57,10 +59,10 @@ struct HostNotes: HeartbeatContributor {
     private static func loopbackNote(for address: NetworkAddress) -> String? {
         // Ignore a name that does not resolve, because the listener reports that.
         guard !address.isLoopback,
-            let found = try? SocketAddress.makeAddressResolvingHost(address.host, port: address.port).ipAddress,
-            NetworkAddress(found.contains(":") ? "[\(found)]:1" : "\(found):1")?.isLoopback == true
+            let resolved = try? SocketAddress.makeAddressResolvingHost(address.host, port: address.port).ipAddress,
+            NetworkAddress(resolved.contains(":") ? "[\(resolved)]:1" : "\(resolved):1")?.isLoopback == true
         else { return nil }
-        return "listens only on the loopback address \(found), because \(address.host) resolves to that there. For "
+        return "listens only on the loopback address \(resolved), because \(address.host) resolves to that there. For "
             + "other machines to connect, give the name its network address in /etc/hosts, and restart the process"
     }
 }

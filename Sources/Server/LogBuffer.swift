@@ -3,32 +3,32 @@
 struct LogBuffer {
     private typealias Entry = (number: Int, line: [UInt8])
 
-    private let capacity: Int
-    private var ordinary: [Entry] = []
-    private var audit: [Entry] = []
+    private let capacityBytes: Int
+    private var ordinaryLines: [Entry] = []
+    private var auditLines: [Entry] = []
     private var ordinaryBytes = 0
     private var auditBytes = 0
-    private var appended = 0
+    private var appendedLineCount = 0
 
-    /// - Parameter capacity: in bytes.
-    init(capacity: Int) { self.capacity = capacity }
+    /// - Parameter capacityBytes: in bytes.
+    init(capacityBytes: Int) { self.capacityBytes = capacityBytes }
 
-    var isEmpty: Bool { ordinary.isEmpty && audit.isEmpty }
+    var isEmpty: Bool { ordinaryLines.isEmpty && auditLines.isEmpty }
 
     /// Adds a line. If the buffer is full, an audit record evicts the newest ordinary lines.
     /// - Returns: the number of lines that were dropped, which may include `line` itself.
     mutating func append(_ line: [UInt8], isAudit: Bool) -> Int {
-        guard line.count + auditBytes + (isAudit ? 0 : ordinaryBytes) <= capacity else { return 1 }
-        appended += 1
+        guard line.count + auditBytes + (isAudit ? 0 : ordinaryBytes) <= capacityBytes else { return 1 }
+        appendedLineCount += 1
         guard isAudit else {
-            ordinary.append((appended, line))
+            ordinaryLines.append((appendedLineCount, line))
             ordinaryBytes += line.count
             return 0
         }
-        audit.append((appended, line))
+        auditLines.append((appendedLineCount, line))
         auditBytes += line.count
         var dropped = 0
-        while ordinaryBytes + auditBytes > capacity, let last = ordinary.popLast() {
+        while ordinaryBytes + auditBytes > capacityBytes, let last = ordinaryLines.popLast() {
             ordinaryBytes -= last.line.count
             dropped += 1
         }
@@ -37,7 +37,7 @@ struct LogBuffer {
 
     /// Removes all lines, and returns them in the order of their arrival.
     mutating func takeAll() -> [[UInt8]] {
-        defer { self = LogBuffer(capacity: capacity) }
-        return (ordinary + audit).sorted { $0.number < $1.number }.map(\.line)
+        defer { self = LogBuffer(capacityBytes: capacityBytes) }
+        return (ordinaryLines + auditLines).sorted { $0.number < $1.number }.map(\.line)
     }
 }

@@ -13,7 +13,7 @@ final class MonitoredBackend: StorageBackend {
     static let maximumCrashes = 3
 
     private let backend: any StorageBackend
-    private let crashesPath: String
+    private let crashCountPath: String
     private let rejectsWrites: Bool
     private let firstCorruptionReason: Mutex<String?>
     private let quarantines = Mutex(QuarantineHistory())
@@ -21,9 +21,9 @@ final class MonitoredBackend: StorageBackend {
     /// Wraps `backend`.
     /// - Parameter corruptionReason: the corruption that an earlier process found, if any.
     init(_ backend: any StorageBackend, marker: CorruptionMarker, corruptionReason: String?) throws(StorageError) {
-        let crashes = try marker.crashes()
+        let crashes = try marker.crashCount()
         self.backend = backend
-        crashesPath = marker.crashesPath
+        crashCountPath = marker.crashesPath
         rejectsWrites = crashes >= Self.maximumCrashes
         firstCorruptionReason = Mutex(corruptionReason)
     }
@@ -31,14 +31,15 @@ final class MonitoredBackend: StorageBackend {
     /// Why the backend is considered corrupt; `nil` if it is not.
     var corruptionReason: String? { firstCorruptionReason.locked { $0 } }
 
-    func note(_ report: CorruptionReport) {
-        guard let partition = quarantines.locked({ $0.recurring(in: report) }) else { return }
+    /// Marks the backend as corrupt if the heartbeats' reports show that one partition keeps being quarantined.
+    func recordQuarantines(_ report: CorruptionReport) {
+        guard let partition = quarantines.locked({ $0.recurringPartition(in: report) }) else { return }
         firstCorruptionReason.locked {
-            $0 = $0 ?? "partition \(partition) was quarantined \(QuarantineHistory.limit) times"
+            $0 = $0 ?? "partition \(partition) was quarantined \(QuarantineHistory.recurrenceThreshold) times"
         }
     }
 
-    private func monitoring<Value>(_ body: () throws(StorageError) -> Value) throws(StorageError) -> Value {
+    private func detectingCorruption<Value>(_ body: () throws(StorageError) -> Value) throws(StorageError) -> Value {
         do throws(StorageError) {
             return try body()
         } catch {
@@ -48,14 +49,14 @@ final class MonitoredBackend: StorageBackend {
     }
 
     func apply(_ batch: [StorageOperation]) throws(StorageError) {
-        try monitoring { () throws(StorageError) in
+        try detectingCorruption { () throws(StorageError) in
             guard !rejectsWrites else {
                 throw StorageError(
                     .damaged,
                     "writes are rejected because the backend crashed \(Self.maximumCrashes) times while writing; restore "
-                        + "a backup, or delete this file and restart the node to try again", path: crashesPath)
+                        + "a backup, or delete this file and restart the node to try again", path: crashCountPath)
             }
-            let outcome: Result<Void, StorageError> = crashesPath.withCString { path in
+            let outcome: Result<Void, StorageError> = crashCountPath.withCString { path in
                 kv_faults_count_crash_in(path)
                 defer { kv_faults_count_crash_in(nil) }
                 return Result { () throws(StorageError) in try backend.apply(batch) }
@@ -65,7 +66,7 @@ final class MonitoredBackend: StorageBackend {
     }
 
     func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
-        try monitoring { () throws(StorageError) in
+        try detectingCorruption { () throws(StorageError) in
             let page = try backend.scan(request)
             // The caller resumes after the last key, so keys that are out of order would make it scan forever.
             if !page.isLast, let after = request.after, let last = page.entries.last, last.key <= after {
@@ -77,7 +78,7 @@ final class MonitoredBackend: StorageBackend {
     }
 
     func statistics() throws(StorageError) -> BackendStatistics {
-        try monitoring { () throws(StorageError) in try backend.statistics() }
+        try detectingCorruption { () throws(StorageError) in try backend.statistics() }
     }
 
     var capabilities: BackendCapabilities { backend.capabilities }

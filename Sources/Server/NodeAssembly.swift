@@ -18,13 +18,13 @@ import ServiceLifecycle
 /// Builds and runs a node from its configuration: a backend, the replication core with its policy, the heartbeats and
 /// the listeners. `kv node`, `Server` and `StoreNode` all run a node through this type.
 package struct NodeAssembly: Service {
-    private struct OpenData {
+    private struct OpenedStorage {
         let directory: DataDirectory
         let backend: MonitoredBackend
         let changer: BackendChanger
     }
 
-    private struct Loops {
+    private struct EventLoops {
         let core: any EventLoop
         let http: any EventLoopGroup
         let redis: any EventLoopGroup
@@ -36,7 +36,7 @@ package struct NodeAssembly: Service {
     private let logger: Logger
     private let factories: [BackendFactory]
     private let budget: ResourceBudget
-    private var maximumWatches: Int { budget.watches(configured: configuration.limits.maxStreams) }
+    private var maximumWatches: Int { budget.maximumWatches(configured: configuration.limits.maxStreams) }
     private let arguments: [String]?
 
     /// - Parameters:
@@ -53,7 +53,7 @@ package struct NodeAssembly: Service {
         self.factories = factories
         self.arguments = arguments
         budget = ResourceBudget(
-            MemoryPlan.Demand(configuration), memoryBytes: configuration.limits.memoryBytes,
+            MemoryPlan.Components(configuration), memoryBytes: configuration.limits.memoryBytes,
             sharesProcess: owner.host != nil, logger: logger)
     }
 
@@ -70,23 +70,25 @@ package struct NodeAssembly: Service {
             )
             let recovery = CorruptionRecovery(replacement)
             do {
-                return try await withData(replacement, recovery) { data in
-                    try await withLoops { try await serve(data, on: $0, security, recovery) }
+                return try await withOpenedStorage(replacement, recovery) { storage in
+                    try await withLoops { try await serve(storage, on: $0, security, recovery) }
                 }
-            } catch let end as NodeReplaced {
-                let aside = try await blocking { try replacement.setup.setAside() }
+            } catch let replaced as NodeReplaced {
+                let oldDataPath = try await onBlockingExecutor { try replacement.setup.setAside() }
                 logger.warning(
                     """
                     rejoining as a new node and resyncing from the other replicas; delete the old data when the \
                     cluster is healthy
                     """,
-                    metadata: ["kv.node": "\(configuration.name)", "reason": "\(end.reason)", "folder": "\(aside)"])
-            } catch let corruption as CorruptData {
-                owner.host?.startIsDelayed(by: NodeCondition(.backendCorrupt, corruption.error.description))
-                try await blocking { try await recovery.quarantineAtStartup(corruption) }
-            } catch let rebuild as CorruptionRecovery.Rebuild {
-                owner.host?.startIsDelayed(by: NodeCondition(.backendCorrupt, rebuild.reason))
-                try await blocking { try recovery.quarantine.moveData(reason: rebuild.reason) }
+                    metadata: [
+                        "kv.node": "\(configuration.name)", "reason": "\(replaced.reason)", "folder": "\(oldDataPath)",
+                    ])
+            } catch let corruption as CorruptDataError {
+                owner.host?.reportStartDelayed(by: NodeCondition(.backendCorrupt, corruption.error.description))
+                try await onBlockingExecutor { try await recovery.quarantineAtStartup(corruption) }
+            } catch let rebuild as CorruptionRecovery.RebuildRequired {
+                owner.host?.reportStartDelayed(by: NodeCondition(.backendCorrupt, rebuild.reason))
+                try await onBlockingExecutor { try recovery.quarantine.moveData(reason: rebuild.reason) }
             }
         }
     }
@@ -95,12 +97,12 @@ package struct NodeAssembly: Service {
 
     /// Locks the data directory and opens its backend for `body`. Both are released on every path, because the process
     /// may continue and open them again.
-    private func withData(
-        _ replacement: BackendReplacement, _ recovery: CorruptionRecovery, _ body: (OpenData) async throws -> Void
+    private func withOpenedStorage(
+        _ replacement: BackendReplacement, _ recovery: CorruptionRecovery, _ body: (OpenedStorage) async throws -> Void
     ) async throws {
         let setup = replacement.setup
-        let previous = try await blocking { try setup.previousBackend() }
-        if previous == nil { try await blocking { try await replacement.prepare() } }
+        let previous = try await onBlockingExecutor { try setup.previousBackend() }
+        if previous == nil { try await onBlockingExecutor { try await replacement.prepare() } }
         let directory = try await runOpenStep {
             try DataDirectory(
                 path: configuration.backend.path, backendType: previous?.type ?? configuration.backend.type)
@@ -119,7 +121,7 @@ package struct NodeAssembly: Service {
         defer { close(changer) }
         let backend = try await runOpenStep { try recovery.monitor(changer.backend) }
         try ServerProcess.requireDurable(backend, type: configuration.backend.type, in: cluster)
-        try await body(OpenData(directory: directory, backend: backend, changer: changer))
+        try await body(OpenedStorage(directory: directory, backend: backend, changer: changer))
     }
 
     /// Closes the backend. If the node started, it has already closed the backend and reported any failure.
@@ -130,30 +132,31 @@ package struct NodeAssembly: Service {
         }
     }
 
-    /// Runs a step that opens the node's data. Retries while the disk is full, and reports corruption as `CorruptData`.
+    /// Runs a step that opens the node's data. Retries while the disk is full, and reports corruption as
+    /// `CorruptDataError`.
     private func runOpenStep<Result>(_ step: () async throws -> Result) async throws -> Result {
-        try await CorruptData.wrappingErrors {
-            try await StartRetry.whileFull(logger) { error in
-                owner.host?.startIsDelayed(by: NodeCondition(.init(rawValue: "disk_full"), error.description))
+        try await CorruptDataError.wrappingErrors {
+            try await StartRetry.retryWhileDiskIsFull(logger) { error in
+                owner.host?.reportStartDelayed(by: NodeCondition(.init(rawValue: "disk_full"), error.description))
             } _: {
-                try await blocking(step)
+                try await onBlockingExecutor(step)
             }
         }
     }
 
-    private func blocking<Result>(_ step: () async throws -> Result) async throws -> Result {
+    private func onBlockingExecutor<Result>(_ step: () async throws -> Result) async throws -> Result {
         try await withTaskExecutorPreference(BlockingExecutor(), operation: step)
     }
 
     // MARK: Threads
 
-    private func withLoops(_ body: (Loops) async throws -> Void) async throws {
-        try await ServerProcess.withLoops(1) { core in
-            try await ServerProcess.withLoops(httpThreads, or: core) { http in
+    private func withLoops(_ body: (EventLoops) async throws -> Void) async throws {
+        try await ServerProcess.withEventLoops(1) { core in
+            try await ServerProcess.withEventLoops(httpThreads, or: core) { http in
                 // Each Redis listener gets its own event loop, because one Redis client can keep that loop busy for
                 // longer than heartbeats or other databases can wait.
-                try await ServerProcess.withLoops(configuration.redis.count, or: core) { redis in
-                    try await body(Loops(core: core.next(), http: http, redis: redis))
+                try await ServerProcess.withEventLoops(configuration.redis.count, or: core) { redis in
+                    try await body(EventLoops(core: core.next(), http: http, redis: redis))
                 }
             }
         }
@@ -171,18 +174,21 @@ package struct NodeAssembly: Service {
     // MARK: The replication core
 
     private func serve(
-        _ data: OpenData, on loops: Loops, _ security: ServerSecurity, _ recovery: CorruptionRecovery
+        _ storage: OpenedStorage, on loops: EventLoops, _ security: ServerSecurity, _ recovery: CorruptionRecovery
     ) async throws {
         try await HTTPControllerLink.withClient(security.certificates?.client) { client in
-            let control = try ControlPlane(
-                cluster: cluster, node: configuration, notes: try await blocking { hostNotes(security) },
+            let controlPlane = try ControlPlane(
+                cluster: cluster, node: configuration,
+                hostNotes: try await onBlockingExecutor { makeHostNotes(security) },
                 host: owner.host)
             let node = try await runOpenStep {
-                try makeNode(data, controller: controllerLink(data, security, control, client), security, loops.core)
+                try makeNode(
+                    storage, controller: makeControllerLink(storage, security, controlPlane, client), security,
+                    loops.core)
             }
             do {
-                try data.changer.start()
-                try await run(node, data, control, on: loops, security, recovery)
+                try storage.changer.start()
+                try await run(node, storage, controlPlane, on: loops, security, recovery)
             } catch {
                 // The node's threads would otherwise outlive a start that has failed.
                 await node.discard()
@@ -192,19 +198,20 @@ package struct NodeAssembly: Service {
     }
 
     private func makeNode(
-        _ data: OpenData, controller: any ControllerLink, _ security: ServerSecurity, _ loop: any EventLoop
+        _ storage: OpenedStorage, controller: any ControllerLink, _ security: ServerSecurity, _ loop: any EventLoop
     ) throws -> Node {
         var settings = settings
         settings.launch = NodeLaunch(
-            directory: data.directory.path, arguments: arguments,
-            isJoined: try Enrollment.read(in: data.directory.path) != nil,
+            directory: storage.directory.path, arguments: arguments,
+            isJoined: try Enrollment.read(in: storage.directory.path) != nil,
             mayCreateCluster: cluster.allowBootstrap && cluster.isFounder(configuration))
-        settings.currentBackend = { [changer = data.changer] in
+        settings.currentBackend = { [changer = storage.changer] in
             let current = changer.current
             return BackendLabel(type: current.type, name: current.name)
         }
         return try Node(
-            settings: settings, directory: data.directory, backend: data.backend, storageSettings: storageSettings,
+            settings: settings, directory: storage.directory, backend: storage.backend,
+            storageSettings: storageSettings,
             controller: controller, loop: loop, logger: logger
         ) { identity, onEvent in
             PeerNetwork(
@@ -227,7 +234,7 @@ package struct NodeAssembly: Service {
         settings.isolatesZones = cluster.isolateZones
         settings.controlAddress = configuration.control?.advertise.description
         settings.settingsChecksum = ControllerSettings(cluster).checksum
-        settings.backupBytes = budget.memory.backupBytes
+        settings.maximumBackupQueueBytes = budget.memory.backupBytes
         settings.makeApplication = RedisAssembly.applicationFactory(configuration.limits)
         return settings
     }
@@ -246,28 +253,28 @@ package struct NodeAssembly: Service {
     // MARK: Heartbeats
 
     /// Creates the link for heartbeats. The core fills in its own state, each contributor adds its fields, and
-    /// `control` finds the active controller.
-    private func controllerLink(
-        _ data: OpenData, _ security: ServerSecurity, _ control: ControlPlane, _ client: HTTPClient
+    /// `controlPlane` finds the active controller.
+    private func makeControllerLink(
+        _ storage: OpenedStorage, _ security: ServerSecurity, _ controlPlane: ControlPlane, _ client: HTTPClient
     ) throws -> any ControllerLink {
         var contributors: [any HeartbeatContributor] = [
-            data.backend,
-            BackendChangeReport(changer: data.changer),
-            try EnrollmentReport(
+            storage.backend,
+            BackendChangeReporter(changer: storage.changer),
+            try EnrollmentReporter(
                 cluster, dataDirectory: configuration.backend.path, access: security.access, audit: security.audit,
                 logger: logger),
-            CredentialReport(certificates: security.certificates, access: security.access),
-            control.notes,
+            CredentialReporter(certificates: security.certificates, access: security.access),
+            controlPlane.hostNotes,
         ]
-        if configuration.control != nil || owner.host != nil { contributors.append(control.rollout) }
+        if configuration.control != nil || owner.host != nil { contributors.append(controlPlane.rolloutGate) }
         if let host = owner.host { contributors.append(host.departure) }
         let http = HTTPControllerLink(
             scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
             certificates: security.certificates)
-        return ContributingLink(link: control.link(http), contributors: contributors)
+        return ContributingLink(link: controlPlane.makeLink(http), contributors: contributors)
     }
 
-    private func hostNotes(_ security: ServerSecurity) -> HostNotes {
+    private func makeHostNotes(_ security: ServerSecurity) -> HostNotes {
         HostNotes(
             listening: [configuration.listen, configuration.peerListen, configuration.control?.listen],
             advertised: [configuration.advertise, configuration.control?.advertise]
@@ -278,15 +285,16 @@ package struct NodeAssembly: Service {
     // MARK: Listeners
 
     private func run(
-        _ node: Node, _ data: OpenData, _ control: ControlPlane, on loops: Loops, _ security: ServerSecurity,
+        _ node: Node, _ storage: OpenedStorage, _ controlPlane: ControlPlane, on loops: EventLoops,
+        _ security: ServerSecurity,
         _ recovery: CorruptionRecovery
     ) async throws {
-        if data.directory.ballast.isShort {
+        if storage.directory.ballast.isShort {
             logger.warning(
                 "disk full: starting with reserved space; writes other than deletes are rejected until space is freed",
-                metadata: ["folder": "\(data.directory.path)"])
+                metadata: ["folder": "\(storage.directory.path)"])
         }
-        let (backend, redisValueBytes) = (data.backend, configuration.limits.maxRedisValueBytes)
+        let (backend, redisValueBytes) = (storage.backend, configuration.limits.maxRedisValueBytes)
         let redis = try RedisAssembly(
             configuration, valueBytes: redisValueBytes, budget: budget, node: node, security: security,
             loops: loops.redis, logger: logger)
@@ -294,16 +302,17 @@ package struct NodeAssembly: Service {
             node: node, maximumWatches: maximumWatches,
             maximumResponseBytes: budget.memory.responseBytes, maximumRedisValueLength: redisValueBytes,
             frontEndMetrics: metrics(adding: redis.metrics), now: wallMilliseconds)
-        let http = makeServer(service, security, loops.http)
+        let http = makeHTTPServer(service, security, loops.http)
         // Listeners stop in reverse order. The HTTP port must stop last, because the control port forwards key
         // operations to it.
         var listeners: [any Service] = [http] + redis.listeners
-        listeners += control.attach(node, security: security, budget: budget, logger: logger)
-        let checks = HostChecks(corruption: { backend.corruptionReason }, rolloutObstacle: { control.rollout.obstacle })
-        if let host = owner.host { listeners.append(host.listener(for: service, checks: checks)) }
+        listeners += controlPlane.attach(node, security: security, budget: budget, logger: logger)
+        let checks = HostChecks(
+            corruptionReason: { backend.corruptionReason }, rolloutObstacle: { controlPlane.rolloutGate.obstacle })
+        if let host = owner.host { listeners.append(host.makeListener(for: service, checks: checks)) }
         let leave: @Sendable () async -> Void = {
             http.windDown()
-            await control.flush()
+            await controlPlane.flush()
             await node.leave()
         }
         try await ServerProcess.run(
@@ -311,7 +320,7 @@ package struct NodeAssembly: Service {
             listeners: listeners, security: security, logger: logger, owner: owner, leave: leave)
     }
 
-    private func makeServer(
+    private func makeHTTPServer(
         _ service: KeyService, _ security: ServerSecurity, _ loops: any EventLoopGroup
     ) -> NodeHTTPServer {
         NodeHTTPServer(
@@ -340,7 +349,7 @@ package struct NodeAssembly: Service {
             let (counters, gauges) = others()
             let lost = NodeStatus.Counter(
                 name: "log_lines_lost", help: "Log lines that were lost because standard error was blocked or failed.",
-                value: UInt64(LogWriter.standard.loss?.lines ?? 0))
+                value: UInt64(LogWriter.shared.lostLines?.count ?? 0))
             return (counters + [lost], gauges + [budget])
         }
     }

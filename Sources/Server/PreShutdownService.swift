@@ -16,20 +16,20 @@ struct PreShutdownService: Service {
 
 /// Makes the process exit without a clean shutdown when it receives a second SIGTERM or SIGINT. The next start recovers
 /// the acknowledged writes from the journal.
-enum SecondSignal {
+enum ForcedExit {
     /// Signals within this interval of the first one belong to the same stop request: a supervisor signals the whole
     /// process group, and `kv up` signals the process too.
     private static let debounceInterval = Duration.milliseconds(250)
 
     /// Exits the process on the second signal. Returns when the task is cancelled.
-    static func watch(_ logger: Logger) async {
-        var first: ContinuousClock.Instant?
+    static func exitOnSecondSignal(_ logger: Logger) async {
+        var firstSignalAt: ContinuousClock.Instant?
         for await signal in await UnixSignalsSequence(trapping: .sigterm, .sigint) {
-            guard let first else {
-                first = .now
+            guard let firstSignalAt else {
+                firstSignalAt = .now
                 continue
             }
-            guard ContinuousClock.now - first >= debounceInterval else { continue }
+            guard ContinuousClock.now - firstSignalAt >= debounceInterval else { continue }
             logger.warning("second signal received, exiting immediately", metadata: ["signal": "\(signal)"])
             _exit(128 + signal.rawValue)
         }

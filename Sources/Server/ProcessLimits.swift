@@ -2,7 +2,7 @@ import Glibc
 
 /// Prepares the process's limits before a server starts.
 package enum ProcessLimits {
-    private static let fileResource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
+    private static let openFilesResource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
 
     /// Raises the open file limit to the maximum for this process, and calls `ignoreWriteSignals`. Child processes
     /// inherit both settings.
@@ -11,7 +11,7 @@ package enum ProcessLimits {
         guard var limit = fileLimit(), limit.rlim_cur < limit.rlim_max else { return }
         limit.rlim_cur = min(limit.rlim_max, 1 << 20)
         // If this fails, the server still runs, with fewer connections.
-        _ = setrlimit(fileResource, &limit)
+        _ = setrlimit(openFilesResource, &limit)
     }
 
     /// Makes writing to a closed pipe, or beyond the file size limit (`ulimit -f`), an error instead of a fatal signal.
@@ -24,10 +24,10 @@ package enum ProcessLimits {
         }
     }
 
-    static var openFiles: Int { Int(clamping: fileLimit()?.rlim_cur ?? .max) }
+    static var openFileLimit: Int { Int(clamping: fileLimit()?.rlim_cur ?? .max) }
 
     private static func fileLimit() -> rlimit? {
         var limit = rlimit()
-        return getrlimit(fileResource, &limit) == 0 ? limit : nil
+        return getrlimit(openFilesResource, &limit) == 0 ? limit : nil
     }
 }

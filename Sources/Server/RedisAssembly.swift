@@ -27,9 +27,9 @@ struct RedisAssembly {
 
     #if Redis
     static func applicationFactory(_ limits: LimitsConfiguration) -> ApplicationFactory? {
-        var scripts: LuaEngine.Limits = LuaEngine.Limits()
-        scripts.milliseconds = UInt64(limits.redisScriptTimeout.milliseconds)
-        var settings = RedisApplication.Settings(makeEngine: { [scripts] in LuaEngine(limits: scripts) })
+        var scriptLimits: LuaEngine.Limits = LuaEngine.Limits()
+        scriptLimits.timeoutMilliseconds = UInt64(limits.redisScriptTimeout.milliseconds)
+        var settings = RedisApplication.Settings(makeEngine: { [scriptLimits] in LuaEngine(limits: scriptLimits) })
         // Tests set tiny pages, so that the page trees of Redis values split and merge even in short runs. The stored
         // format does not depend on the page size.
         if let bytes = ProcessInfo.processInfo.environment["TEST_REDIS_PAGE_BYTES"].flatMap({ Int($0) }) {
@@ -45,20 +45,23 @@ struct RedisAssembly {
         logger: Logger
     ) throws {
         guard !configuration.redis.isEmpty else { return }
-        let shared = ListenerMetrics(maximumConnections: budget.redisConnections)
-        metrics = { (shared.counters, shared.gauges) }
+        let sharedMetrics = ListenerMetrics(maximumConnections: budget.maximumRedisConnections)
+        metrics = { (sharedMetrics.counters, sharedMetrics.gauges) }
         // Until a rolling upgrade is finished, keep the lower limit, because a restore may reach nodes that accept only
         // `max_value_bytes`.
         let legacyValueBytes: Int = min(valueBytes, configuration.limits.maxValueBytes)
-        let limit: @Sendable () -> Int = { node.level >= ClusterLevel.largeRedisValues ? valueBytes : legacyValueBytes }
+        let currentValueLimit: @Sendable () -> Int = {
+            node.level >= ClusterLevel.largeRedisValues ? valueBytes : legacyValueBytes
+        }
         listeners = configuration.redis.map { redis in
             let settings = ListenerSettings(
                 host: redis.listen.host, port: redis.listen.port, address: redis.advertise.description,
                 database: redis.database, timeoutMilliseconds: UInt64(redis.timeout.milliseconds),
-                valueBytes: limit(), maximumConnections: budget.redisConnections,
-                bufferBytes: budget.memory.redisBufferBytes)
+                maximumValueBytes: currentValueLimit(), maximumConnections: budget.maximumRedisConnections,
+                maximumBufferBytes: budget.memory.redisBufferBytes)
             return RedisServer(
-                settings, node: node, certificates: security.certificates, access: security.access, metrics: shared,
+                settings, node: node, certificates: security.certificates, access: security.access,
+                metrics: sharedMetrics,
                 audit: security.audit, loop: loops.next(), logger: logger
             ) { HTTPServerError(host: settings.host, port: settings.port, errno: $0) }
         }

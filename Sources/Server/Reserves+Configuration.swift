@@ -9,7 +9,8 @@ extension Reserves {
     init(_ nodes: [NodeConfiguration]) {
         let hasRedis = nodes.contains { !$0.redis.isEmpty }
         self.init(
-            valueBytes: nodes.reduce(hasRedis ? ValueLimits.standard.redis : 1) { max($0, $1.limits.maxValueBytes) },
-            transactionBytes: MachineSettings().transactionBytes + nodes.reduce(0) { max($0, $1.limits.maxBodyBytes) })
+            valueBytes: nodes.reduce(hasRedis ? ValueLimits.defaults.redis : 1) { max($0, $1.limits.maxValueBytes) },
+            transactionBytes: MachineSettings().maximumTransactionBytes
+                + nodes.reduce(0) { max($0, $1.limits.maxBodyBytes) })
     }
 }

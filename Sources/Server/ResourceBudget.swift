@@ -9,10 +9,10 @@ struct ResourceBudget: Sendable {
     /// application and other nodes need the rest. With the usual limit of 1,024 files, an HTTP port still allows more
     /// connections than `minimumStreams`.
     private static let sharedProcessDivisors = (memory: 4, files: 2)
-    private static let preferredConnections = 4_096
+    private static let preferredHTTPConnections = 4_096
     private static let preferredRedisConnections = 16_384
     /// The number of file descriptors reserved for the backend, the journal and the peer links.
-    private static let internalFiles = 512
+    private static let reservedDescriptorCount = 512
     /// The lowest value to which `max_streams`, the limit on watches and other event streams, is reduced to fit the
     /// machine.
     private static let minimumStreams: Int = 128
@@ -23,18 +23,19 @@ struct ResourceBudget: Sendable {
     private static let machineBytesPerWatch: Int = 256 << 10
 
     let memory: MemoryPlan
-    private let files: Int
+    private let openFileLimit: Int
     private let sharesProcess: Bool
-    private let demand: MemoryPlan.Demand
-    private let machineBytes: Int?
+    private let demand: MemoryPlan.Components
+    private let machineMemoryBytes: Int?
 
     /// Derives the budget from this machine's resources. Too little memory only causes a warning, because the budget is
     /// a ceiling that most workloads never reach.
     /// - Parameter memoryBytes: `limits.memory_bytes`.
-    init(_ demand: MemoryPlan.Demand, memoryBytes: Int?, sharesProcess: Bool, logger: Logger) {
-        let machine = MachineMemory.bytes
+    init(_ demand: MemoryPlan.Components, memoryBytes: Int?, sharesProcess: Bool, logger: Logger) {
+        let machine = MachineMemory.limitBytes
         self.init(
-            demand, memoryBytes: memoryBytes, sharesProcess: sharesProcess, machine: (machine, ProcessLimits.openFiles))
+            demand, memoryBytes: memoryBytes, sharesProcess: sharesProcess,
+            machine: (machine, ProcessLimits.openFileLimit))
         guard let machine, memory.totalBytes > machine else { return }
         logger.warning(
             """
@@ -43,54 +44,63 @@ struct ResourceBudget: Sendable {
             """, metadata: ["budget_bytes": "\(memory.totalBytes)", "available_bytes": "\(machine)"])
     }
 
-    init(_ demand: MemoryPlan.Demand, memoryBytes: Int?, sharesProcess: Bool, machine: (bytes: Int?, files: Int)) {
+    init(_ demand: MemoryPlan.Components, memoryBytes: Int?, sharesProcess: Bool, machine: (bytes: Int?, files: Int)) {
         let divisors = sharesProcess ? Self.sharedProcessDivisors : (memory: 1, files: 1)
         self.demand = demand
-        machineBytes = machine.bytes.map { $0 / divisors.memory }
-        memory = MemoryPlan(demand, configured: memoryBytes, machineBytes: machineBytes)
-        files = machine.files / divisors.files
+        machineMemoryBytes = machine.bytes.map { $0 / divisors.memory }
+        memory = MemoryPlan(demand, configured: memoryBytes, machineBytes: machineMemoryBytes)
+        openFileLimit = machine.files / divisors.files
         self.sharesProcess = sharesProcess
     }
 
     /// The connection limit of one HTTP port. Additional connections wait until a connection closes. Without the limit,
     /// the server could run out of file descriptors, and then could not serve any client.
-    var connections: Int { min(Self.preferredConnections, max(files / 2, files - Self.internalFiles)) }
+    var maximumHTTPConnections: Int {
+        min(Self.preferredHTTPConnections, max(openFileLimit / 2, openFileLimit - Self.reservedDescriptorCount))
+    }
 
     /// The connection limit of all Redis listeners together, taken from the file descriptors that HTTP does not need.
-    var redisConnections: Int {
-        min(Self.preferredRedisConnections, max(files / 4, files - Self.preferredConnections - Self.internalFiles))
+    var maximumRedisConnections: Int {
+        min(
+            Self.preferredRedisConnections,
+            max(openFileLimit / 4, openFileLimit - Self.preferredHTTPConnections - Self.reservedDescriptorCount))
     }
 
     /// The number of file descriptors that are left after every listener has reached its connection limit, without
     /// additional connections for watches.
-    private var spareFiles: Int {
-        let control: Int = (demand.httpPorts - 1) * (connections + connections / 2)
+    private var spareDescriptorCount: Int {
+        let controlPortDescriptors: Int = (demand.httpPorts - 1) * (maximumHTTPConnections + maximumHTTPConnections / 2)
         return max(
-            0, files - Self.internalFiles - connections - control - (demand.redisListeners > 0 ? redisConnections : 0))
+            0,
+            openFileLimit - Self.reservedDescriptorCount - maximumHTTPConnections - controlPortDescriptors
+                - (demand.redisListeners > 0 ? maximumRedisConnections : 0))
     }
 
     /// A node's limit on open watches. If `configured` exceeds `maximumUnadjustedStreams`, it is reduced to fit the
     /// machine: watches may use the spare file descriptors, and at most a quarter of the port's ordinary connections.
-    func watches(configured: Int) -> Int {
+    func maximumWatches(configured: Int) -> Int {
         guard configured > Self.maximumUnadjustedStreams else { return configured }
-        let fitting: Int = min(spareFiles + connections / 4, (machineBytes ?? .max) / Self.machineBytesPerWatch)
-        return min(configured, max(Self.minimumStreams, fitting))
+        let machineLimit: Int = min(
+            spareDescriptorCount + maximumHTTPConnections / 4, (machineMemoryBytes ?? .max) / Self.machineBytesPerWatch)
+        return min(configured, max(Self.minimumStreams, machineLimit))
     }
 
     /// A controller's limit on event streams, such as the watches that it forwards to nodes. Each forwarded watch uses
     /// two file descriptors.
     /// - Parameter configured: each node's `max_streams`.
-    func forwardedStreams(configured: [Int]) -> Int {
+    func maximumForwardedStreams(configured: [Int]) -> Int {
         let guaranteed: Int = configured.reduce(0) {
             $0 + ($1 > Self.maximumUnadjustedStreams ? Self.minimumStreams : $1)
         }
-        return max(guaranteed, min(configured.reduce(0, +), connections / 2, (files - connections) / 2))
+        return max(
+            guaranteed,
+            min(configured.reduce(0, +), maximumHTTPConnections / 2, (openFileLimit - maximumHTTPConnections) / 2))
     }
 
     /// The limits of one HTTP port. Logs a message if the open file limit is low.
     /// - Parameter watches: the port gets this many additional connections, as far as file descriptors are available.
     func httpLimits(keepAlive: Duration, watches: Int = 0, logger: Logger) -> HTTPServerLimits {
-        if connections < Self.preferredConnections {
+        if maximumHTTPConnections < Self.preferredHTTPConnections {
             // An embedded node does not warn, because most host applications keep the usual limit of 1,024 files, and
             // their in-process calls need no connection.
             logger.log(
@@ -99,9 +109,10 @@ struct ResourceBudget: Sendable {
                 low open file limit: clients beyond the connection limit must wait; raise the limit (ulimit -n, \
                 LimitNOFILE)
                 """,
-                metadata: ["files": "\(files)", "connections": "\(connections)"])
+                metadata: ["files": "\(openFileLimit)", "connections": "\(maximumHTTPConnections)"])
         }
-        var limits = HTTPServerLimits(keepAlive: keepAlive, maximumConnections: connections + min(watches, spareFiles))
+        var limits = HTTPServerLimits(
+            keepAlive: keepAlive, maximumConnections: maximumHTTPConnections + min(watches, spareDescriptorCount))
         (limits.maximumRequestBytes, limits.maximumResponseBytes) = (memory.requestBytes, memory.responseBytes)
         return limits
     }

@@ -10,8 +10,9 @@ import Synchronization
 final class RolloutGate: HeartbeatContributor {
     private struct State {
         var obstacle: String = "no controller has responded yet"
-        var clearSince: ContinuousClock.Instant?
-        var openFor: NodeID?
+        var obstacleFreeSince: ContinuousClock.Instant?
+        /// The ID that this node had when the gate opened; `nil` while the gate is closed.
+        var openForNode: NodeID?
     }
 
     private let rollout: Rollout
@@ -20,26 +21,26 @@ final class RolloutGate: HeartbeatContributor {
     private let confirmationPeriod: Duration
     private let state: Mutex<State> = Mutex(State())
 
-    init(next: String?, heartbeat: Duration) {
-        rollout = Rollout(next: next)
-        confirmationPeriod = heartbeat * 2
+    init(nextNode: String?, heartbeatInterval: Duration) {
+        rollout = Rollout(next: nextNode)
+        confirmationPeriod = heartbeatInterval * 2
     }
 
     /// Why the gate is closed; `nil` once it is open.
-    var obstacle: String? { state.locked { $0.openFor == nil ? $0.obstacle : nil } }
+    var obstacle: String? { state.locked { $0.openForNode == nil ? $0.obstacle : nil } }
 
     func fill(_ heartbeat: inout Heartbeat) {
         if obstacle != nil { heartbeat.rollout = rollout }
     }
 
     func observe(_ reply: HeartbeatReply?, to heartbeat: Heartbeat) {
-        if let reply { note(reply, at: .now) }
+        if let reply { update(reply, at: .now) }
     }
 
-    func note(_ reply: HeartbeatReply, at now: ContinuousClock.Instant) {
+    func update(_ reply: HeartbeatReply, at now: ContinuousClock.Instant) {
         guard reply.isRelay != true else { return }
         state.locked { state in
-            if reply.verdict == .welcome, state.openFor == reply.node, reply.rollout == nil { return }
+            if reply.verdict == .welcome, state.openForNode == reply.node, reply.rollout == nil { return }
             guard reply.verdict == .welcome, let status = reply.rollout else {
                 state = State(obstacle: "the controller has not confirmed this node's replicas")
                 return
@@ -48,9 +49,10 @@ final class RolloutGate: HeartbeatContributor {
                 state = State(obstacle: obstacle)
                 return
             }
-            let since: ContinuousClock.Instant = state.clearSince ?? now
-            state = State(obstacle: "waiting for the other nodes to confirm this node's replicas", clearSince: since)
-            if now >= since + confirmationPeriod { state = State(openFor: reply.node) }
+            let since: ContinuousClock.Instant = state.obstacleFreeSince ?? now
+            state = State(
+                obstacle: "waiting for the other nodes to confirm this node's replicas", obstacleFreeSince: since)
+            if now >= since + confirmationPeriod { state = State(openForNode: reply.node) }
         }
     }
 }

@@ -19,20 +19,20 @@ package struct SavedBackendOptions {
     /// Returns a backend's saved options, which are empty if none were saved. An unreadable file is treated as missing:
     /// a backend that needs its options then fails to load, and the node resyncs from its peers instead.
     func options(type: String, marker: String) -> [String: OptionValue] {
-        all()[Self.key(type, marker)]?.mapValues(\.value) ?? [:]
+        readAll()[Self.key(type, marker)]?.mapValues(\.value) ?? [:]
     }
 
     /// Saves a backend's options. They are durable on return. Writes nothing if they are unchanged.
     func save(_ options: [String: OptionValue], type: String, marker: String) throws {
         guard options != self.options(type: type, marker: marker) else { return }
-        var all = all()
+        var all = readAll()
         all[Self.key(type, marker)] = options.mapValues(Value.init)
         try FileReplacement.write(Array(JSONEncoder().encode(all)), to: path)
     }
 
     /// Removes the options of all other backends. Durable on return.
     func keepOnly(type: String, marker: String) throws {
-        let all: [String: [String: Value]] = all()
+        let all: [String: [String: Value]] = readAll()
         let kept: [String: [String: Value]] = all.filter { $0.key == Self.key(type, marker) }
         guard kept.count < all.count else { return }
         try FileReplacement.write(Array(JSONEncoder().encode(kept)), to: path)
@@ -40,14 +40,14 @@ package struct SavedBackendOptions {
 
     /// Removes the options of all backends. Use this for a directory that will not be opened again.
     package func removeAll() throws {
-        if !all().isEmpty { try FileReplacement.write(Array("{}".utf8), to: path) }
+        if !readAll().isEmpty { try FileReplacement.write(Array("{}".utf8), to: path) }
     }
 
     /// The key of a backend's options in the file: its type, or its `FolderMarker` identifier if it is a plugin,
     /// because all plugins have the same type.
     private static func key(_ type: String, _ marker: String) -> String { type == "plugin" ? marker : type }
 
-    private func all() -> [String: [String: Value]] {
+    private func readAll() -> [String: [String: Value]] {
         guard let data = try? Data(contentsOfFile: path, limit: Self.maximumBytes) else { return [:] }
         return (try? JSONDecoder().decode([String: [String: Value]].self, from: data)) ?? [:]
     }

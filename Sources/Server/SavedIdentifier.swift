@@ -15,7 +15,7 @@ package final class SavedIdentifier<Value: LosslessStringConvertible & Equatable
     /// Returns the saved value; `nil` if the file is corrupt, or missing as in a directory of an older release.
     package func read() -> Value? {
         let text = String(decoding: FileManager.default.contents(atPath: path) ?? Data(), as: UTF8.self)
-        guard let value = Value(String(text.prefix { $0 != " " })), text == Self.text(value) else { return nil }
+        guard let value = Value(String(text.prefix { $0 != " " })), text == Self.fileContent(value) else { return nil }
         return value
     }
 
@@ -24,10 +24,12 @@ package final class SavedIdentifier<Value: LosslessStringConvertible & Equatable
     func saveIfChanged(_ value: Value) throws(StorageError) {
         guard lastValue.locked({ $0 }) != value else { return }
         lastValue.locked { $0 = value }
-        if read() != value { try FileReplacement.write(Array(Self.text(value).utf8), to: path) }
+        if read() != value { try FileReplacement.write(Array(Self.fileContent(value).utf8), to: path) }
     }
 
     /// The file's content: the value and its checksum. Without the checksum, a corrupt cluster ID would be read as
     /// another cluster's ID, which would prevent the node's rebuild.
-    private static func text(_ value: Value) -> String { "\(value) \(CRC32C.checksum(Array("\(value)".utf8)))\n" }
+    private static func fileContent(_ value: Value) -> String {
+        "\(value) \(CRC32C.checksum(Array("\(value)".utf8)))\n"
+    }
 }

@@ -39,8 +39,8 @@ public struct Server: Sendable {
         // An application's own `rocksdb` backend takes precedence over the built-in one. This keeps applications
         // working that registered that type before it was built in.
         let hasOwnRocksDB = factories.contains { $0.type == "rocksdb" }
-        let standard = BackendRegistry.standard.filter { !hasOwnRocksDB || $0.type != "rocksdb" }
-        let all = standard + factories.map { FolderMarker.guarding($0) }
+        let builtIn = BackendRegistry.standard.filter { !hasOwnRocksDB || $0.type != "rocksdb" }
+        let all = builtIn + factories.map { FolderMarker.guarding($0) }
         let types = all.map(\.type)
         if let duplicate = types.first(where: { type in types.count { $0 == type } > 1 }) {
             throw Failure(description: "two backends are registered with the type \"\(duplicate)\"")
@@ -60,7 +60,7 @@ public struct Server: Sendable {
         ReloadSignal.install()
         try await NodeAssembly(
             cluster: cluster, configuration: node, owner: .process(stopsOnEndOfInput: false),
-            logger: ProcessLog.logger(node.log), factories: factories
+            logger: ProcessLogHandler.logger(node.log), factories: factories
         ).run()
     }
 

@@ -18,7 +18,7 @@ package enum ServerOwner: Sendable {
 /// detect. Each returns `nil` if there is no problem.
 package struct HostChecks: Sendable {
     /// Why the whole backend is considered corrupt.
-    package let corruption: @Sendable () -> String?
+    package let corruptionReason: @Sendable () -> String?
     /// Why a rolling deploy must not continue yet.
     package let rolloutObstacle: @Sendable () -> String?
 }
@@ -34,8 +34,8 @@ package protocol NodeHost: Sendable {
 
     /// Creates the service that handles the application's in-process calls. The node runs that service like its network
     /// listeners, and calls this method again when it restarts after a repair.
-    func listener(for service: KeyService, checks: HostChecks) -> any Service
+    func makeListener(for service: KeyService, checks: HostChecks) -> any Service
 
     /// Reports why the node is not serving yet. The node keeps retrying.
-    func startIsDelayed(by condition: NodeCondition)
+    func reportStartDelayed(by condition: NodeCondition)
 }

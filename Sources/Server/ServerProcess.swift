@@ -14,7 +14,7 @@ import UnixSignals
 /// The code that nodes and controllers share: event loops, signals and shutdown order.
 enum ServerProcess {
     /// The number of event loops for HTTP. More loops do not help, because most of the work happens elsewhere.
-    static let httpThreads = 2
+    static let httpThreadCount = 2
 
     /// Runs `core` and `listeners` until `owner` stops them. Shutdown has three steps: it runs `leave` while everything
     /// keeps running, then stops `listeners`, so that requests in progress get their responses, and then stops `core`.
@@ -25,36 +25,38 @@ enum ServerProcess {
         logger: Logger, owner: ServerOwner, leave: @escaping @Sendable () async -> Void = {}
     ) async throws {
         let ownsSignals = owner.host == nil
-        let secondSignal = Task { if ownsSignals { await SecondSignal.watch(logger) } }
+        let secondSignal = Task { if ownsSignals { await ForcedExit.exitOnSecondSignal(logger) } }
         defer { secondSignal.cancel() }
-        var quiet = logger
-        quiet.logLevel = max(logger.logLevel, .error)
+        var errorOnlyLogger = logger
+        errorOnlyLogger.logLevel = max(logger.logLevel, .error)
         let isStopping = Atomic(false)
-        let leaving = PreShutdownService {
+        let leaveService = PreShutdownService {
             isStopping.store(true, ordering: .relaxed)
             await leave()
         }
-        var services: [any Service] = [CoreService(work: core)] + listeners + [leaving]
-        if let access = security.access { services.append(CoreService { await access.follow(logger: logger) }) }
+        var services: [any Service] = [BackgroundService(work: core)] + listeners + [leaveService]
+        if let access = security.access {
+            services.append(BackgroundService { await access.watchTokenFile(logger: logger) })
+        }
         if let certificates = security.certificates {
-            services.append(CoreService { await certificates.follow(logger: logger) })
+            services.append(BackgroundService { await certificates.watchFiles(logger: logger) })
         }
         let group = ServiceGroup(
             configuration: ServiceGroupConfiguration(
                 services: services.map { .init(service: $0) },
-                gracefulShutdownSignals: ownsSignals ? [.sigterm, .sigint] : [], logger: quiet))
+                gracefulShutdownSignals: ownsSignals ? [.sigterm, .sigint] : [], logger: errorOnlyLogger))
         if case .process(stopsOnEndOfInput: true) = owner {
             try watchStandardInput { Task { await group.triggerGracefulShutdown() } }
         }
         do {
             try await group.run()
-        } catch is CorruptionRecovery.Rebuild where isStopping.load(ordering: .relaxed) {
+        } catch is CorruptionRecovery.RebuildRequired where isStopping.load(ordering: .relaxed) {
             // The stop request takes precedence. The corruption is recorded on disk, so the next start rebuilds.
         }
     }
 
     /// Runs background work, such as the server's core, and cancels it on graceful shutdown.
-    private struct CoreService: Service {
+    private struct BackgroundService: Service {
         let work: @Sendable () async throws -> Void
 
         func run() async throws {
@@ -63,7 +65,8 @@ enum ServerProcess {
     }
 
     /// Calls `body` with event loops, and shuts them down afterwards, even after an error.
-    static func withLoops(_ threads: Int, _ body: (MultiThreadedEventLoopGroup) async throws -> Void) async throws {
+    static func withEventLoops(_ threads: Int, _ body: (MultiThreadedEventLoopGroup) async throws -> Void) async throws
+    {
         let loops = MultiThreadedEventLoopGroup(numberOfThreads: threads)
         do {
             try await body(loops)
@@ -75,16 +78,16 @@ enum ServerProcess {
         try await loops.shutdownGracefully()
     }
 
-    /// Like `withLoops`, but uses `shared` if `threads` is 0.
-    static func withLoops(
+    /// Like `withEventLoops`, but uses `shared` if `threads` is 0.
+    static func withEventLoops(
         _ threads: Int, or shared: MultiThreadedEventLoopGroup,
         _ body: (MultiThreadedEventLoopGroup) async throws -> Void
     ) async throws {
-        if threads > 0 { try await withLoops(threads, body) } else { try await body(shared) }
+        if threads > 0 { try await withEventLoops(threads, body) } else { try await body(shared) }
     }
 
-    /// Calls `atEnd` when the other end of standard input is closed, which also happens when the parent dies.
-    private static func watchStandardInput(_ atEnd: @escaping @Sendable () -> Void) throws(StorageError) {
+    /// Calls `onClose` when the other end of standard input is closed, which also happens when the parent dies.
+    private static func watchStandardInput(_ onClose: @escaping @Sendable () -> Void) throws(StorageError) {
         try WorkerThread.detach("kv-stdin") {
             var byte: UInt8 = 0
             while true {
@@ -92,7 +95,7 @@ enum ServerProcess {
                 if count > 0 || (count < 0 && errno == EINTR) { continue }
                 break
             }
-            atEnd()
+            onClose()
         }
     }
 

@@ -6,7 +6,7 @@ import Logging
 enum StartRetry {
     /// Retries `step` every second while it fails because the disk is full.
     /// - Throws: any other error from `step`; `CancellationError`.
-    static func whileFull<Result>(
+    static func retryWhileDiskIsFull<Result>(
         _ logger: Logger, onWait: (StorageError) -> Void = { _ in }, _ step: () async throws -> Result
     ) async throws -> Result {
         var isWaiting = false

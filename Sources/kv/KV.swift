@@ -20,10 +20,10 @@ struct KV: AsyncParsableCommand {
             \(overview)
 
             ENVIRONMENT:
-            \(Reference.text(Reference.environment))
+            \(HelpTables.text(HelpTables.environment))
 
             EXIT STATUS:
-            \(Reference.text(Reference.exitStatus))
+            \(HelpTables.text(HelpTables.exitStatus))
             """,
         groupedSubcommands: [
             CommandGroup(name: "Server", subcommands: [Up.self, RunController.self, RunNode.self]),
@@ -53,30 +53,30 @@ struct KV: AsyncParsableCommand {
         ])
 
     static func main() async {
-        Heap.restartIfUntuned(RawArguments.all.dropFirst().drop { $0 == ParentWatch.flag })
-        FirstProcess.exitOnSignals()
+        HeapTuning.reexecuteIfUntuned(RawArguments.all.dropFirst().drop { $0 == ParentWatch.flag })
+        ContainerInitProcess.exitOnSignals()
         // `kv backend verify` runs this binary as a child process, so that it can observe and kill the backend under
         // test.
         ConformanceWorker.runIfAsked(RawArguments.all, BackendRegistry.standard)
         CompareWorker.runIfAsked(RawArguments.all)
-        if let help = Overview.text(for: Array(RawArguments.all.dropFirst())) { return Terminal.print(help) }
-        var running: (any ParsableCommand.Type)?
+        if let help = HelpOverview.text(for: Array(RawArguments.all.dropFirst())) { return Terminal.print(help) }
+        var commandType: (any ParsableCommand.Type)?
         do {
             var command = try Invocation.parse(ParentWatch.startIfRequested(Array(RawArguments.all.dropFirst())))
-            running = type(of: command)
-            try RawArguments.check(command)
+            commandType = type(of: command)
+            try RawArguments.checkEncoding(command)
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()
             } else {
                 try command.run()
             }
         } catch {
-            end(with: error, in: running)
+            reportAndExit(with: error, in: commandType)
         }
     }
 
     /// Prints the error once, without a stack trace, and exits.
-    private static func end(with error: any Error, in command: (any ParsableCommand.Type)?) -> Never {
+    private static func reportAndExit(with error: any Error, in command: (any ParsableCommand.Type)?) -> Never {
         guard let failure = CommandFailure(error) else {
             guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
             if let hint = RawArguments.hint(for: RawArguments.all) { Terminal.printError(hint) }

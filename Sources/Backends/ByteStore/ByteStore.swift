@@ -80,7 +80,7 @@ extension ByteStore {
         return BackendFactory(type: name, summary: summary, declaring: options) { context throws(StorageError) in
             RecordAdapter(
                 try definition.open(context), ByteStoreDefinition.capabilities, context,
-                violation: "the backend \(definition.type.name) violates the contract of ByteStore")
+                violationPrefix: "the backend \(definition.type.name) violates the contract of ByteStore")
         }.withFiles(.named([name]))
     }
 }

@@ -12,7 +12,7 @@ final class OrderedStore: RawStore {
 
     private let store: any ByteStore
     private let directory: StoreDirectory
-    private let count = Atomic(0)
+    private let recordCount = Atomic(0)
 
     /// Loads the record count, or counts the records if no valid count is stored. Closes `store` before throwing an
     /// error.
@@ -20,8 +20,8 @@ final class OrderedStore: RawStore {
         self.store = store
         self.directory = directory
         do throws(StorageError) {
-            let known = if let stored = try storedCount() { stored } else { try countRecords() }
-            count.store(known, ordering: .relaxed)
+            let initialCount = if let stored = try storedCount() { stored } else { try countRecords() }
+            recordCount.store(initialCount, ordering: .relaxed)
         } catch  where error.code == .damaged {
             // The store opens anyway: the count need not be exact, and the other records may still be readable.
         } catch {
@@ -34,9 +34,9 @@ final class OrderedStore: RawStore {
 
     func read(_ mapID: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
         do {
-            try StoredKey.with(mapID, key) { try store.read($0, found: found) }
+            try StoredKey.withEncoded(mapID, key) { try store.read($0, found: found) }
         } catch {
-            throw directory.failure("a lookup failed", error)
+            throw directory.wrapError("a lookup failed", error)
         }
     }
 
@@ -44,7 +44,7 @@ final class OrderedStore: RawStore {
         guard range.prefix.count <= Key.maximumLength else { return }
         let mapID = RawMapID(isMetadata: false, partition: range.partition)
         let start = StoredKey.compare(range.after, range.prefix) > 0 ? range.after : range.prefix
-        try scan(from: StoredKey.bytes(mapID, start), prefix: StoredKey.bytes(mapID, range.prefix)) { stored, value in
+        try scan(from: StoredKey.encode(mapID, start), prefix: StoredKey.encode(mapID, range.prefix)) { stored, value in
             let key = Bytes(rebasing: stored[StoredKey.mapPrefixLength...])
             return StoredKey.compare(key, range.after) == 0 || visit(key, value)
         }
@@ -56,7 +56,7 @@ final class OrderedStore: RawStore {
                 try store.scan(from: start) { key, value in key.starts(with: prefix) && visit(key, value) }
             }
         } catch {
-            throw directory.failure("a scan failed", error)
+            throw directory.wrapError("a scan failed", error)
         }
     }
 
@@ -64,12 +64,12 @@ final class OrderedStore: RawStore {
 
     func apply(_ batch: [RawOperation]) throws(StorageError) {
         var changes = SortedChanges()
-        var lastWipes: [UInt32: Int] = [:]
-        for case (let index, .wipe(let partition)) in batch.enumerated() { lastWipes[partition] = index }
-        for partition in lastWipes.keys {
+        var lastWipeIndexes: [UInt32: Int] = [:]
+        for case (let index, .wipe(let partition)) in batch.enumerated() { lastWipeIndexes[partition] = index }
+        for partition in lastWipeIndexes.keys {
             for isMetadata in [false, true] {
-                let prefix = StoredKey.bytes(RawMapID(isMetadata: isMetadata, partition: partition))
-                try beforeWriting {
+                let prefix = StoredKey.encode(RawMapID(isMetadata: isMetadata, partition: partition))
+                try runPreparatoryReads {
                     try scan(from: prefix, prefix: prefix) { key, _ in
                         changes.add(key, nil)
                         return true
@@ -78,31 +78,31 @@ final class OrderedStore: RawStore {
             }
         }
         for case (let index, .write(let mapID, let key, let value)) in batch.enumerated()
-        where index > lastWipes[mapID.partition] ?? -1 {
-            StoredKey.with(mapID, key) { changes.add($0, value) }
+        where index > lastWipeIndexes[mapID.partition] ?? -1 {
+            StoredKey.withEncoded(mapID, key) { changes.add($0, value) }
         }
         do {
             try changes.withSorted(write)
         } catch {
-            throw directory.failure("a write failed", error)
+            throw directory.wrapError("a write failed", error)
         }
     }
 
     /// Runs the reads that prepare a batch. If one fails, nothing was written, so the batch can be retried.
-    private func beforeWriting(_ reads: () throws -> Void) throws(StorageError) {
+    private func runPreparatoryReads(_ reads: () throws -> Void) throws(StorageError) {
         do {
             try reads()
         } catch {
-            var failure: StorageError = directory.failure("cannot prepare a batch", error)
+            var failure: StorageError = directory.wrapError("cannot prepare a batch", error)
             failure.isTemporary = failure.code != .poisoned
             throw failure
         }
     }
 
     private func write(_ changes: [(key: Bytes, value: Bytes?)]) throws {
-        var total = count.load(ordering: .relaxed)
-        try beforeWriting {
-            for (key, value) in changes where key.first == StoredKey.records {
+        var total = recordCount.load(ordering: .relaxed)
+        try runPreparatoryReads {
+            for (key, value) in changes where key.first == StoredKey.recordKeySpace {
                 total += (value == nil ? 0 : 1) - (try exists(key) ? 1 : 0)
             }
         }
@@ -110,7 +110,7 @@ final class OrderedStore: RawStore {
         try withUnsafeBytes(of: (number, ~number)) { value in
             try Self.countKey.withUnsafeBytes { try store.write([($0, value)] + changes) }
         }
-        count.store(max(0, total), ordering: .relaxed)
+        recordCount.store(max(0, total), ordering: .relaxed)
     }
 
     private func exists(_ key: Bytes) throws -> Bool {
@@ -131,11 +131,12 @@ final class OrderedStore: RawStore {
         do {
             (reusable, external) = (try store.reusableBytes(), try store.externalBytes())
         } catch {
-            throw directory.failure("cannot measure the store", error)
+            throw directory.wrapError("cannot measure the store", error)
         }
         let size = try directory.allocatedBytes()
         return BackendStatistics(
-            keys: UInt64(count.load(ordering: .relaxed)), bytesOnDisk: size + UInt64(clamping: external), bytesFree: 0,
+            keys: UInt64(recordCount.load(ordering: .relaxed)), bytesOnDisk: size + UInt64(clamping: external),
+            bytesFree: 0,
             bytesReusable: min(size, UInt64(clamping: reusable)))
     }
 
@@ -153,7 +154,7 @@ final class OrderedStore: RawStore {
 
     private func countRecords() throws(StorageError) -> Int {
         var count = 0
-        try scan(from: [StoredKey.records], prefix: [StoredKey.records]) { _, _ in
+        try scan(from: [StoredKey.recordKeySpace], prefix: [StoredKey.recordKeySpace]) { _, _ in
             count += 1
             return true
         }
@@ -161,13 +162,13 @@ final class OrderedStore: RawStore {
     }
 
     func close() throws(StorageError) {
-        do { try store.close() } catch { throw directory.failure("cannot close the store", error) }
+        do { try store.close() } catch { throw directory.wrapError("cannot close the store", error) }
     }
 
     func destroy() throws(StorageError) {
         let deletion = Result { try store.deleteExternalData() }
         try close()
-        if case .failure(let error) = deletion { throw directory.failure("cannot delete the store's data", error) }
+        if case .failure(let error) = deletion { throw directory.wrapError("cannot delete the store's data", error) }
         try directory.remove()
     }
 }

@@ -3,7 +3,7 @@ import KVProtocols
 /// Collects one page from the scan of a `RawStore`, and checks that the store follows its contract.
 struct PageBuilder {
     /// A page ends after this many bytes of values, so that no call takes long.
-    private static let pageBytes = 16 << 20
+    private static let maximumPageBytes = 16 << 20
 
     private(set) var page = ScanPage(entries: [], isLast: true)
     /// A description of the store's contract violation, if there was one.
@@ -11,14 +11,14 @@ struct PageBuilder {
 
     private let request: ScanRequest
     private let maximumRecordLength: Int
-    private var bytes = 0
-    private var last: Key?
+    private var valueBytes = 0
+    private var lastKey: Key?
 
     /// - Parameter maximumRecordLength: the length of the longest possible record, with its header.
     init(_ request: ScanRequest, maximumRecordLength: Int) {
         self.request = request
         self.maximumRecordLength = maximumRecordLength
-        last = request.after
+        lastKey = request.after
         page.entries.reserveCapacity(min(max(request.limit, 1), 1024))
     }
 
@@ -26,27 +26,33 @@ struct PageBuilder {
     /// - Returns: whether the scan should continue.
     mutating func visit(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
         guard violation == nil else { return false }
-        guard page.isLast else { return reject("a scan continued after the callback stopped it") }
-        guard 1...Key.maximumLength ~= key.count else { return reject("a scan returned a key of an impossible length") }
+        guard page.isLast else { return recordViolation("a scan continued after the callback stopped it") }
+        guard 1...Key.maximumLength ~= key.count else {
+            return recordViolation("a scan returned a key of an impossible length")
+        }
         let key = Key(unchecked: Array(key))
-        guard key.hasPrefix(request.prefix) else { return reject("a scan returned a key without the requested prefix") }
-        if let last, key <= last { return reject("a scan returned keys that are not in ascending order") }
-        guard page.entries.count < max(request.limit, 1), bytes < Self.pageBytes else {
+        guard key.hasPrefix(request.prefix) else {
+            return recordViolation("a scan returned a key without the requested prefix")
+        }
+        if let lastKey, key <= lastKey {
+            return recordViolation("a scan returned keys that are not in ascending order")
+        }
+        guard page.entries.count < max(request.limit, 1), valueBytes < Self.maximumPageBytes else {
             page.isLast = false
             return false
         }
         let record =
             request.values
-            ? StoredEncoding.record(value, of: key, maximumRecordLength: maximumRecordLength)
-            : StoredEncoding.header(value, maximumRecordLength: maximumRecordLength)?.record(value: [])
-        bytes += record?.value?.count ?? 0
-        last = key
+            ? StoredEncoding.decodeRecord(value, of: key, maximumRecordLength: maximumRecordLength)
+            : StoredEncoding.decodeHeader(value, maximumRecordLength: maximumRecordLength)?.record(value: [])
+        valueBytes += record?.value?.count ?? 0
+        lastKey = key
         page.entries.append(ScanPage.Entry(key: key, record: record))
         return true
     }
 
-    private mutating func reject(_ what: String) -> Bool {
-        violation = what
+    private mutating func recordViolation(_ description: String) -> Bool {
+        violation = description
         return false
     }
 }

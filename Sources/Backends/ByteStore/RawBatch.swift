@@ -5,11 +5,11 @@ import KVProtocols
 struct RawBatch: ~Copyable {
     private var operations: [RawOperation] = []
     private let memory: UnsafeMutableRawBufferPointer
-    private var used = 0
+    private var usedBytes = 0
 
     /// Converts the batch, in time proportional to its size in bytes.
     init(_ batch: [StorageOperation]) {
-        let size = batch.reduce(0) { $0 + RawBatch.size($1) }
+        let size = batch.reduce(0) { $0 + RawBatch.encodedSize($1) }
         memory = .allocate(byteCount: max(size, 1), alignment: 16)
         operations.reserveCapacity(batch.count)
         for operation in batch { operations.append(convert(operation)) }
@@ -19,7 +19,7 @@ struct RawBatch: ~Copyable {
 
     borrowing func apply(to store: any RawStore) throws(StorageError) { try store.apply(operations) }
 
-    private static func size(_ operation: StorageOperation) -> Int {
+    private static func encodedSize(_ operation: StorageOperation) -> Int {
         switch operation {
         case .put(_, let key, let record): key.bytes.count + RecordHeader.length + (record.value?.count ?? 0)
         case .purge(_, let key): key.bytes.count
@@ -37,27 +37,27 @@ struct RawBatch: ~Copyable {
         case .metadata(let scope, let name, let value):
             let key = copy(Array(name.utf8))
             guard let value else { return .write(RawMapID(scope), key: key, value: nil) }
-            return .write(RawMapID(scope), key: key, value: copy(StoredEncoding.metadata(value, scope, name)))
+            return .write(RawMapID(scope), key: key, value: copy(StoredEncoding.encodeMetadata(value, scope, name)))
         case .wipe(let partition):
             return .wipe(partition: UInt32(partition.rawValue))
         }
     }
 
     private mutating func copy(_ record: Record) -> UnsafeRawBufferPointer {
-        let start = used
-        RecordHeader(record).write(to: take(RecordHeader.length))
+        let start = usedBytes
+        RecordHeader(record).write(to: allocate(RecordHeader.length))
         if let value = record.value { _ = copy(value) }
-        return UnsafeRawBufferPointer(rebasing: memory[start..<used])
+        return UnsafeRawBufferPointer(rebasing: memory[start..<usedBytes])
     }
 
     private mutating func copy(_ bytes: [UInt8]) -> UnsafeRawBufferPointer {
-        let target = take(bytes.count)
+        let target = allocate(bytes.count)
         bytes.withUnsafeBytes { target.copyMemory(from: $0) }
         return UnsafeRawBufferPointer(target)
     }
 
-    private mutating func take(_ count: Int) -> UnsafeMutableRawBufferPointer {
-        defer { used += count }
-        return UnsafeMutableRawBufferPointer(rebasing: memory[used..<used + count])
+    private mutating func allocate(_ count: Int) -> UnsafeMutableRawBufferPointer {
+        defer { usedBytes += count }
+        return UnsafeMutableRawBufferPointer(rebasing: memory[usedBytes..<usedBytes + count])
     }
 }

@@ -16,13 +16,14 @@ package protocol RawStore: AnyObject, Sendable {
     /// Returns the store's statistics, except for `bytesFree`, which the caller fills in.
     func statistics() throws(StorageError) -> BackendStatistics
     func close() throws(StorageError)
+    /// Closes the store and deletes its data.
     func destroy() throws(StorageError)
 }
 
 /// Identifies one of a store's maps.
 package struct RawMapID: Hashable, Sendable {
     /// The partition number under which node-wide metadata is stored.
-    package static let node = UInt32.max
+    package static let nodePartition = UInt32.max
 
     package let isMetadata: Bool
     package let partition: UInt32
@@ -36,7 +37,7 @@ package struct RawMapID: Hashable, Sendable {
 
     init(_ scope: MetadataScope) {
         switch scope {
-        case .node: self.init(isMetadata: true, partition: Self.node)
+        case .node: self.init(isMetadata: true, partition: Self.nodePartition)
         case .partition(let partition): self.init(isMetadata: true, partition: UInt32(partition.rawValue))
         }
     }

@@ -12,23 +12,24 @@ package final class RecordAdapter: StorageBackend {
     private let store: any RawStore
     private let gate: StoreGate
     private let path: String
-    private let partitions: Int
-    private let longestRecord: Int
-    private let violation: String
+    private let partitionCount: Int
+    private let maximumRecordLength: Int
+    private let violationPrefix: String
     /// Serializes batches, because the contract guarantees that the store receives one batch at a time.
     private let writeLock = Mutex(())
 
-    /// - Parameter violation: the prefix of the error message for a result that the store's contract does not allow.
+    /// - Parameter violationPrefix: the prefix of the error message for a result that the store's contract does not
+    ///   allow.
     package init(
-        _ store: any RawStore, _ capabilities: BackendCapabilities, _ context: BackendContext, violation: String
+        _ store: any RawStore, _ capabilities: BackendCapabilities, _ context: BackendContext, violationPrefix: String
     ) {
         self.store = store
         self.capabilities = capabilities
-        self.violation = violation
+        self.violationPrefix = violationPrefix
         path = context.path
-        partitions = context.partitions
+        partitionCount = context.partitions
         gate = StoreGate(path: context.path)
-        longestRecord = RecordHeader.length + capabilities.maximumValueLength
+        maximumRecordLength = RecordHeader.length + capabilities.maximumValueLength
     }
 
     deinit {
@@ -40,18 +41,18 @@ package final class RecordAdapter: StorageBackend {
 
     package func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         try lookUp(key.bytes, in: RawMapID(records: partition)) {
-            StoredEncoding.record($0, of: key, maximumRecordLength: longestRecord)
+            StoredEncoding.decodeRecord($0, of: key, maximumRecordLength: maximumRecordLength)
         }
     }
 
     package func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
         try lookUp(key.bytes, in: RawMapID(records: partition), maximumBytes: RecordHeader.length) {
-            StoredEncoding.header($0, maximumRecordLength: longestRecord)?.version
+            StoredEncoding.decodeHeader($0, maximumRecordLength: maximumRecordLength)?.version
         }
     }
 
     package func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]? {
-        try lookUp(Array(name.utf8), in: RawMapID(scope)) { StoredEncoding.metadata(stored: $0, scope, name) }
+        try lookUp(Array(name.utf8), in: RawMapID(scope)) { StoredEncoding.decodeMetadata(stored: $0, scope, name) }
     }
 
     /// Reads the value of a key and decodes it. Returns `nil` if the key is absent.
@@ -60,28 +61,28 @@ package final class RecordAdapter: StorageBackend {
     private func lookUp<Value>(
         _ key: [UInt8], in mapID: RawMapID, maximumBytes: Int = 0, decode: (UnsafeRawBufferPointer) -> Value?
     ) throws(StorageError) -> Value? {
-        var (value, calls): (Value?, Int) = (nil, 0)
-        try gate.use { () throws(StorageError) in
+        var (value, callbackCount): (Value?, Int) = (nil, 0)
+        try gate.whileOpen { () throws(StorageError) in
             // The store never receives a lookup for a key that it cannot contain.
-            guard Int(mapID.partition) < partitions || mapID.partition == RawMapID.node,
+            guard Int(mapID.partition) < partitionCount || mapID.partition == RawMapID.nodePartition,
                 1...Key.maximumLength ~= key.count
             else { return }
             try key.withBorrowedBytes { key throws(StorageError) in
                 try store.read(mapID, key, maximumBytes: maximumBytes) { bytes in
-                    calls += 1
+                    callbackCount += 1
                     value = decode(bytes)
                 }
             }
         }
-        guard calls <= 1 else { throw violationError("a read returned more than one value") }
-        guard calls == 0 || value != nil else { throw corruption(mapID) }
+        guard callbackCount <= 1 else { throw violationError("a read returned more than one value") }
+        guard callbackCount == 0 || value != nil else { throw corruptionError(mapID) }
         return value
     }
 
     package func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
-        var builder = PageBuilder(request, maximumRecordLength: longestRecord)
-        try gate.use { () throws(StorageError) in
-            guard Int(request.partition.rawValue) < partitions else { return }
+        var builder = PageBuilder(request, maximumRecordLength: maximumRecordLength)
+        try gate.whileOpen { () throws(StorageError) in
+            guard Int(request.partition.rawValue) < partitionCount else { return }
             try (request.after?.bytes ?? []).withBorrowedBytes { after throws(StorageError) in
                 try request.prefix.withBorrowedBytes { prefix throws(StorageError) in
                     // Truncating an overlong start key does not change the result, because no stored key is longer.
@@ -103,9 +104,9 @@ package final class RecordAdapter: StorageBackend {
     /// the contract specifies that the store remains usable after that error.
     package func apply(_ batch: [StorageOperation]) throws(StorageError) {
         try StorageOperation.validate(
-            batch, partitions: partitions, maximumValueLength: capabilities.maximumValueLength)
+            batch, partitions: partitionCount, maximumValueLength: capabilities.maximumValueLength)
         try writeLock.withLock { _ throws(StorageError) in
-            try gate.use { () throws(StorageError) in
+            try gate.whileOpen { () throws(StorageError) in
                 guard !batch.isEmpty else { return }
                 do throws(StorageError) {
                     try RawBatch(batch).apply(to: store)
@@ -122,25 +123,25 @@ package final class RecordAdapter: StorageBackend {
     // MARK: Statistics and closing
 
     package func statistics() throws(StorageError) -> BackendStatistics {
-        var statistics = try gate.use(store.statistics)
-        statistics.bytesFree = try SystemDisk().space(in: path).bytes
+        var statistics = try gate.whileOpen(store.statistics)
+        statistics.bytesFree = try SystemDisk().space(in: path).freeBytes
         return statistics
     }
 
     package func close() throws(StorageError) { try gate.close(store.close) }
 
     package func destroy() throws(StorageError) {
-        try gate.use { () throws(StorageError) in }
+        try gate.whileOpen { () throws(StorageError) in }
         try gate.close(store.destroy)
     }
 
-    private func corruption(_ mapID: RawMapID) -> StorageError {
+    private func corruptionError(_ mapID: RawMapID) -> StorageError {
         let what = mapID.isMetadata ? "metadata" : "a record of partition \(mapID.partition)"
         return StorageError(
             .damaged, "\(what) fails verification; it must be repaired from another replica", path: path)
     }
 
     private func violationError(_ what: String) -> StorageError {
-        StorageError(.io, "\(violation): \(what); report this to its author", path: path)
+        StorageError(.io, "\(violationPrefix): \(what); report this to its author", path: path)
     }
 }

@@ -1,22 +1,22 @@
 /// Reduces a sequence of changes to the last change of each key, in key order. It copies keys and borrows values.
 struct SortedChanges {
-    private var keys: [UInt8] = []
+    private var keyBytes: [UInt8] = []
     private var changes: [(key: Range<Int>, value: UnsafeRawBufferPointer?)] = []
 
     mutating func add(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer?) {
-        changes.append((keys.count..<keys.count + key.count, value))
-        keys.append(contentsOf: key)
+        changes.append((keyBytes.count..<keyBytes.count + key.count, value))
+        keyBytes.append(contentsOf: key)
     }
 
     func withSorted(_ body: ([(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer?)]) throws -> Void) rethrows {
-        try keys.withUnsafeBytes { keys in
+        try keyBytes.withUnsafeBytes { keys in
             var sorted = changes.map { (key: UnsafeRawBufferPointer(rebasing: keys[$0.key]), value: $0.value) }
             // The sort is stable, so the changes of one key stay in their order.
             sorted.sort { StoredKey.compare($0.key, $1.key) < 0 }
-            let last = sorted.indices.filter { index in
+            let lastChangeIndexes = sorted.indices.filter { index in
                 index + 1 == sorted.count || StoredKey.compare(sorted[index].key, sorted[index + 1].key) != 0
             }
-            try body(last.map { sorted[$0] })
+            try body(lastChangeIndexes.map { sorted[$0] })
         }
     }
 }

@@ -12,7 +12,7 @@ final class StoreDirectory: Sendable {
     private let name: String
     private let secrets: [String]
     private let disk = SystemDisk(followsDirectoryLinks: true)
-    private let size = Mutex<(bytes: UInt64, until: ContinuousClock.Instant)?>(nil)
+    private let cachedSize = Mutex<(bytes: UInt64, until: ContinuousClock.Instant)?>(nil)
 
     /// - Parameter secrets: the values of secret options, which are removed from error messages.
     init(in parent: String, name: String, secrets: [String]) {
@@ -27,23 +27,23 @@ final class StoreDirectory: Sendable {
     /// Opens the store, after creating it if necessary. All data that the store then returns is durable.
     func open(_ open: (_ path: String) throws -> any ByteStore) throws(StorageError) -> any ByteStore {
         try removeTree(temporaryPath)
-        if try !disk.names(in: parent).contains(name) {
+        if try !disk.entryNames(in: parent).contains(name) {
             _ = try disk.makeDirectory(temporaryPath)
-            do { try open(temporaryPath).close() } catch { throw failure("cannot create the store", error) }
-            try DirectoryTree(temporaryPath).sync(files: true)
+            do { try open(temporaryPath).close() } catch { throw wrapError("cannot create the store", error) }
+            try DirectoryTree(temporaryPath).sync(includingFiles: true)
             try disk.rename(temporaryPath, to: path)
         }
         // A killed process may have left data that is readable, but not yet durable.
-        try DirectoryTree(path).sync(files: true)
+        try DirectoryTree(path).sync(includingFiles: true)
         try disk.syncDirectory(parent)
         let store: any ByteStore
-        do { store = try open(path) } catch { throw failure("cannot open the store", error) }
+        do { store = try open(path) } catch { throw wrapError("cannot open the store", error) }
         do throws(StorageError) {
             // Syncs only directories, because opening and closing a file would now release the store's POSIX locks.
-            try DirectoryTree(path).sync(files: false)
-        } catch let reason {
-            do { try store.close() } catch { throw failure("cannot close the store", error) }
-            throw reason
+            try DirectoryTree(path).sync(includingFiles: false)
+        } catch let syncError {
+            do { try store.close() } catch { throw wrapError("cannot close the store", error) }
+            throw syncError
         }
         return store
     }
@@ -57,17 +57,17 @@ final class StoreDirectory: Sendable {
 
     func allocatedBytes() throws(StorageError) -> UInt64 {
         let start = ContinuousClock.now
-        if let known = size.withLock({ $0 }), start < known.until { return known.bytes }
+        if let cached = cachedSize.withLock({ $0 }), start < cached.until { return cached.bytes }
         let bytes = try DirectoryTree(path).allocatedBytes()
         let elapsed = ContinuousClock.now - start
         // The cap keeps a delay on a busy machine from making the cached size very stale.
         let cacheDuration = min(elapsed * Self.cacheTimeFactor, .seconds(60))
-        if elapsed > .milliseconds(10) { size.withLock { $0 = (bytes, start + cacheDuration) } }
+        if elapsed > .milliseconds(10) { cachedSize.withLock { $0 = (bytes, start + cacheDuration) } }
         return bytes
     }
 
     /// Converts an error of the store to a `StorageError` that names the action and the path, and hides the secrets.
-    func failure(_ action: String, _ error: any Error) -> StorageError {
+    func wrapError(_ action: String, _ error: any Error) -> StorageError {
         var failure = error as? StorageError ?? StorageError(.io, "\(error)")
         failure.message = "\(action): \(failure.message)"
         if failure.path.isEmpty { failure.path = path }

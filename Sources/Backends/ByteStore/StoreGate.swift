@@ -18,7 +18,7 @@ final class StoreGate: @unchecked Sendable {
     init(path: String) {
         self.path = path
         lock = .allocate(capacity: 1)
-        Self.require(pthread_rwlock_init(lock, nil))
+        Self.requireSuccess(pthread_rwlock_init(lock, nil))
     }
 
     deinit {
@@ -29,12 +29,12 @@ final class StoreGate: @unchecked Sendable {
     /// Runs `call` while the store is open.
     /// - Throws: `.closed`, `.poisoned`, or the error of `call`. If `call` throws `.poisoned`, the gate is poisoned.
     @inline(__always)
-    func use<Value>(_ call: () throws(StorageError) -> Value) throws(StorageError) -> Value {
-        guard !isClosing.load(ordering: .acquiring) else { throw closed }
-        Self.require(pthread_rwlock_rdlock(lock))
+    func whileOpen<Value>(_ call: () throws(StorageError) -> Value) throws(StorageError) -> Value {
+        guard !isClosing.load(ordering: .acquiring) else { throw closedError }
+        Self.requireSuccess(pthread_rwlock_rdlock(lock))
         defer { pthread_rwlock_unlock(lock) }
-        guard isOpen else { throw closed }
-        guard !isPoisoned.load(ordering: .acquiring) else { throw poisoned }
+        guard isOpen else { throw closedError }
+        guard !isPoisoned.load(ordering: .acquiring) else { throw poisonedError }
         do {
             return try call()
         } catch {
@@ -46,21 +46,21 @@ final class StoreGate: @unchecked Sendable {
     /// Waits for the running calls, and then runs `call` as the final call. Does nothing if the gate is already closed.
     func close(_ call: () throws(StorageError) -> Void) throws(StorageError) {
         isClosing.store(true, ordering: .releasing)
-        Self.require(pthread_rwlock_wrlock(lock))
+        Self.requireSuccess(pthread_rwlock_wrlock(lock))
         defer { pthread_rwlock_unlock(lock) }
         guard isOpen else { return }
         isOpen = false
         try call()
     }
 
-    private var closed: StorageError { StorageError(.closed, "the store is closed", path: path) }
+    private var closedError: StorageError { StorageError(.closed, "the store is closed", path: path) }
 
-    private var poisoned: StorageError {
+    private var poisonedError: StorageError {
         StorageError(.poisoned, "an earlier write failed with an unknown outcome; restart the process", path: path)
     }
 
     /// Traps if a pthread call failed, which happens only if the lock is misused.
-    private static func require(_ code: Int32) {
+    private static func requireSuccess(_ code: Int32) {
         precondition(code == 0, "a lock operation of a backend failed with error \(code)")
     }
 }

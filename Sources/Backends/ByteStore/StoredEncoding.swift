@@ -7,24 +7,24 @@ enum StoredEncoding {
 
     /// Decodes a record's header.
     /// - Parameter bytes: a stored record, or a prefix of it that includes the header.
-    static func header(_ bytes: UnsafeRawBufferPointer, maximumRecordLength: Int) -> RecordHeader? {
+    static func decodeHeader(_ bytes: UnsafeRawBufferPointer, maximumRecordLength: Int) -> RecordHeader? {
         bytes.count <= maximumRecordLength ? RecordHeader(bytes) : nil
     }
 
     /// Decodes and verifies a record. Copies the value once.
-    static func record(_ bytes: UnsafeRawBufferPointer, of key: Key, maximumRecordLength: Int) -> Record? {
-        guard let header = header(bytes, maximumRecordLength: maximumRecordLength),
+    static func decodeRecord(_ bytes: UnsafeRawBufferPointer, of key: Key, maximumRecordLength: Int) -> Record? {
+        guard let header = decodeHeader(bytes, maximumRecordLength: maximumRecordLength),
             bytes.count - RecordHeader.length == header.valueLength
         else { return nil }
         return header.verifiedRecord(of: key, value: UnsafeRawBufferPointer(rebasing: bytes[RecordHeader.length...]))
     }
 
     /// Encodes metadata as a little-endian CRC-32C of the partition, the name and the value, followed by the value.
-    static func metadata(_ value: [UInt8], _ scope: MetadataScope, _ name: String) -> [UInt8] {
+    static func encodeMetadata(_ value: [UInt8], _ scope: MetadataScope, _ name: String) -> [UInt8] {
         withUnsafeBytes(of: checksum(scope, name, value).littleEndian) { Array($0) } + value
     }
 
-    static func metadata(stored: UnsafeRawBufferPointer, _ scope: MetadataScope, _ name: String) -> [UInt8]? {
+    static func decodeMetadata(stored: UnsafeRawBufferPointer, _ scope: MetadataScope, _ name: String) -> [UInt8]? {
         guard 0...MetadataScope.maximumValueLength ~= stored.count - checksumLength else { return nil }
         let value = Array(stored.dropFirst(checksumLength))
         let checksum = UInt32(littleEndian: stored.loadUnaligned(as: UInt32.self))

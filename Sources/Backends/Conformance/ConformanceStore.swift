@@ -31,15 +31,15 @@ public final class ConformanceStore {
         do {
             try requireEmpty()
         } catch {
-            discard(isInDirectory: true)
+            discard(isAllDataInDirectory: true)
             throw error
         }
     }
 
     private func requireEmpty() throws {
         let ownership = StoreOwnership(of: backend, partitions: ConformanceSuite.partitions)
-        let isEmpty: Bool = try withLikelyCause(.absentKey) { try ownership.content().isEmpty }
-        guard isEmpty else { throw ConformanceFailure(StoreOwnership.notEmpty.message) }
+        let isEmpty: Bool = try withLikelyCause(.absentKey) { try ownership.inspect().isEmpty }
+        guard isEmpty else { throw ConformanceFailure(StoreOwnership.notEmptyError.message) }
     }
 
     private static func context(_ suite: ConformanceSuite, _ directory: String) -> BackendContext {
@@ -78,10 +78,10 @@ public final class ConformanceStore {
     }
 
     /// Deletes the store and its directory.
-    /// - Parameter isInDirectory: whether all of the store's data is in the directory, so that removing the directory
-    ///   is enough. If not, `destroy` is called first.
-    func discard(isInDirectory: Bool = false) {
-        if !isInDirectory, (try? backend.destroy()) == nil {
+    /// - Parameter isAllDataInDirectory: whether all of the store's data is in the directory, so that removing the
+    ///   directory is enough. If not, `destroy` is called first.
+    func discard(isAllDataInDirectory: Bool = false) {
+        if !isAllDataInDirectory, (try? backend.destroy()) == nil {
             // `destroy` failed because the case has closed or poisoned the store.
             try? backend.close()
             suite.deleteStore(in: directory)
@@ -161,19 +161,20 @@ public final class ConformanceStore {
     }
 
     /// Fails the case unless the values are equal. The message shows both.
-    public func expectEqual<Value: Equatable>(_ found: Value, _ wanted: Value, _ what: String) throws {
-        guard found != wanted else { return }
-        throw ConformanceFailure("\(what): expected \(brief(wanted)), found \(brief(found))")
+    public func expectEqual<Value: Equatable>(_ found: Value, _ expected: Value, _ what: String) throws {
+        guard found != expected else { return }
+        throw ConformanceFailure(
+            "\(what): expected \(truncatedDescription(expected)), found \(truncatedDescription(found))")
     }
 
     /// Fails the case unless `statistics` reports approximately the expected number of records. The tolerance is half
     /// of that number plus 100, because the count may be an estimate.
-    public func expectCount(_ wanted: UInt64, _ what: String) throws {
+    public func expectCount(_ expected: UInt64, _ what: String) throws {
         let found = try backend.statistics().keys
-        let tolerance = wanted / 2 + 100
+        let tolerance = expected / 2 + 100
         try expect(
-            found + tolerance >= wanted && found <= wanted + tolerance,
-            "\(what): statistics report \(found) records, expected \(wanted)")
+            found + tolerance >= expected && found <= expected + tolerance,
+            "\(what): statistics report \(found) records, expected \(expected)")
     }
 
     /// Fails the case unless `body` throws a storage error with this code and a message.
@@ -187,7 +188,7 @@ public final class ConformanceStore {
         throw ConformanceFailure("\(what): expected the error \(code.rawValue), found none")
     }
 
-    private func brief(_ value: some Any) -> String {
+    private func truncatedDescription(_ value: some Any) -> String {
         let text = "\(value)"
         return text.count <= 300 ? text : text.prefix(300) + "…"
     }

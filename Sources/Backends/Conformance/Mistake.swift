@@ -45,5 +45,6 @@ enum Mistake: String, CaseIterable {
         the store remembers an error. If the same open store cannot succeed later, report the error as poisoned
         """
 
+    /// Appends this mistake's advice to a failure message.
     func explaining(_ failure: String) -> String { "\(failure)\n  likely cause: \(rawValue)" }
 }

@@ -58,9 +58,9 @@ public struct RandomHistory: Sendable {
     }
 
     private mutating func randomValue() -> [UInt8] {
-        let longest = random.below(24) == 0 ? 40_000 : [0, 10, 100, 1_000][random.below(4)]
+        let maximumLength = random.below(24) == 0 ? 40_000 : [0, 10, 100, 1_000][random.below(4)]
         var value = [UInt8](
-            repeating: UInt8(truncatingIfNeeded: random.next()), count: random.below(longest + 1))
+            repeating: UInt8(truncatingIfNeeded: random.next()), count: random.below(maximumLength + 1))
         // A few bytes differ from the rest, so that a shifted or truncated value is noticed.
         for _ in 0..<min(8, value.count) { value[random.below(value.count)] &+= 1 }
         return value

@@ -5,7 +5,7 @@ import KVSystem
 /// Runs blocking calls on dedicated threads, because they must not run in Swift's cooperative thread pool.
 package enum Threads {
     /// Holds one thread's result.
-    private final class Slot<Value: Sendable, Failure: Error>: Sendable {
+    private final class ResultSlot<Value: Sendable, Failure: Error>: Sendable {
         let result = Mutex<Result<Value, Failure>?>(nil)
     }
 
@@ -14,7 +14,7 @@ package enum Threads {
     static func run(_ bodies: [@Sendable () throws -> Void]) throws {
         let outcomes: [Result<Void, any Error>]
         do throws(StorageError) {
-            outcomes = try results(bodies.count) { try bodies[$0]() }
+            outcomes = try collectResults(bodies.count) { try bodies[$0]() }
         } catch {
             throw ConformanceFailure(error.message)
         }
@@ -23,10 +23,10 @@ package enum Threads {
 
     /// Runs `body` on `count` threads, numbered from 0, and waits for all threads that were started.
     /// - Returns: their results, in order.
-    package static func results<Value: Sendable, Failure: Error>(
+    package static func collectResults<Value: Sendable, Failure: Error>(
         _ count: Int, _ body: @escaping @Sendable (Int) throws(Failure) -> Value
     ) throws(StorageError) -> [Result<Value, Failure>] {
-        let slots = (0..<count).map { _ in Slot<Value, Failure>() }
+        let slots = (0..<count).map { _ in ResultSlot<Value, Failure>() }
         var threads: [WorkerThread] = []
         do {
             defer { for thread in threads { thread.join() } }

@@ -67,11 +67,11 @@ public struct ConformanceVerification: Sendable {
     ///   - only: selects the cases whose names contain this text, ignoring case. If it is empty, all cases run.
     public init(_ suite: ConformanceSuite, only: String = "") {
         self.suite = suite
-        cases = ConformanceSuite.cases.filter { ConformanceVerification.selects($0.name, only: only) }
+        cases = ConformanceSuite.cases.filter { ConformanceVerification.caseName($0.name, matches: only) }
     }
 
-    package static func selects(_ name: String, only: String) -> Bool {
-        only.isEmpty || name.lowercased().contains(only.lowercased())
+    package static func caseName(_ name: String, matches: String) -> Bool {
+        matches.isEmpty || name.lowercased().contains(matches.lowercased())
     }
 
     /// Runs the cases one at a time, on the caller's thread.

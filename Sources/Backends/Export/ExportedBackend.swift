@@ -45,6 +45,6 @@ public enum ExportedBackend {
     /// The return value for the optional plugin function `kv_backend_options`, which `kv config check` uses to validate
     /// options before a node starts. The list is created at the first call.
     public static func options(_ declarations: [OptionDeclaration]) -> UnsafeRawPointer? {
-        ExportedOptions.pointer(declarations)
+        ExportedOptions.declarationArray(declarations)
     }
 }

@@ -4,11 +4,13 @@ internal import Synchronization
 
 /// Converts options to and from the C interface, where values are text and declarations are `kv_option_declaration`.
 enum ExportedOptions {
-    private static let address = Mutex<UInt?>(nil)
+    private static let declarationsAddress = Mutex<UInt?>(nil)
 
     /// Parses the text of an option's value. The backend validates the value later.
     /// - Throws: `.invalid` if the backend has no such option.
-    static func value(_ text: String, of name: String, _ factory: BackendFactory) throws(StorageError) -> OptionValue {
+    static func parseValue(_ text: String, of name: String, _ factory: BackendFactory) throws(StorageError)
+        -> OptionValue
+    {
         guard factory.options.contains(name) else {
             let known =
                 factory.options.isEmpty
@@ -22,17 +24,17 @@ enum ExportedOptions {
     }
 
     /// Returns the C array of declarations, which is created at the first call.
-    static func pointer(_ options: [OptionDeclaration]) -> UnsafeRawPointer? {
+    static func declarationArray(_ options: [OptionDeclaration]) -> UnsafeRawPointer? {
         UnsafeRawPointer(
-            bitPattern: address.withLock { address in
+            bitPattern: declarationsAddress.withLock { address in
                 let known =
-                    address ?? UInt(bitPattern: leakedCopy(options.map(declaration) + [kv_option_declaration()]))
+                    address ?? UInt(bitPattern: leakedCopy(options.map(makeDeclaration) + [kv_option_declaration()]))
                 address = known
                 return known
             })
     }
 
-    private static func declaration(_ option: OptionDeclaration) -> kv_option_declaration {
+    private static func makeDeclaration(_ option: OptionDeclaration) -> kv_option_declaration {
         var result = kv_option_declaration()
         (result.name, result.summary) = (leakedCopy(option.name), leakedCopy(option.summary))
         result.default_value = leakedCopy(option.defaultValue.text)

@@ -9,55 +9,55 @@ final class ExportedStore: RawStore {
     private static let maximumPartitions = 1 << 15 - 1
 
     private let backend: any StorageBackend
-    private let partitions: UInt32
+    private let partitionCount: UInt32
 
     init(_ factory: BackendFactory, _ context: BackendContext) throws(StorageError) {
         guard context.partitions <= Self.maximumPartitions else {
             throw StorageError(.invalid, "a Swift plugin supports at most \(Self.maximumPartitions) partitions")
         }
-        partitions = UInt32(context.partitions)
+        partitionCount = UInt32(context.partitions)
         backend = try factory.open(
             BackendContext(path: context.path, partitions: 2 * context.partitions + 1, options: context.options))
     }
 
-    private func partition(_ mapID: RawMapID) -> PartitionID {
-        if mapID.partition == RawMapID.node { return PartitionID(UInt16(2 * partitions)) }
-        return PartitionID(UInt16(min(mapID.partition, partitions) + (mapID.isMetadata ? partitions : 0)))
+    private func backendPartition(_ mapID: RawMapID) -> PartitionID {
+        if mapID.partition == RawMapID.nodePartition { return PartitionID(UInt16(2 * partitionCount)) }
+        return PartitionID(UInt16(min(mapID.partition, partitionCount) + (mapID.isMetadata ? partitionCount : 0)))
     }
 
     func read(_ mapID: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
-        try backend.read(partition(mapID), Key(unchecked: Array(key)))?.value?.withUnsafeBytes(found)
+        try backend.read(backendPartition(mapID), Key(unchecked: Array(key)))?.value?.withUnsafeBytes(found)
     }
 
     func scan(_ range: RawRange, visit: (Bytes, Bytes) -> Bool) throws(StorageError) {
         var request = ScanRequest(
-            partition: partition(RawMapID(isMetadata: false, partition: range.partition)),
+            partition: backendPartition(RawMapID(isMetadata: false, partition: range.partition)),
             after: range.after.isEmpty ? nil : Key(unchecked: Array(range.after)), prefix: Array(range.prefix),
             limit: 64)
         while true {
             let page = try backend.scan(request)
             for entry in page.entries {
                 // The plugin interface requires an unreadable record to be passed with an empty value.
-                let continues = entry.key.bytes.withUnsafeBytes { key in
+                let shouldContinue = entry.key.bytes.withUnsafeBytes { key in
                     (entry.record?.value ?? []).withUnsafeBytes { visit(key, $0) }
                 }
-                guard continues else { return }
+                guard shouldContinue else { return }
             }
             guard !page.isLast, let last = page.entries.last else { return }
             request.after = last.key
         }
     }
 
-    func apply(_ batch: [RawOperation]) throws(StorageError) { try backend.apply(batch.flatMap(operations)) }
+    func apply(_ batch: [RawOperation]) throws(StorageError) { try backend.apply(batch.flatMap(storageOperations)) }
 
-    private func operations(_ operation: RawOperation) -> [StorageOperation] {
+    private func storageOperations(_ operation: RawOperation) -> [StorageOperation] {
         switch operation {
         case .wipe(let number):
-            return [false, true].map { .wipe(partition(RawMapID(isMetadata: $0, partition: number))) }
+            return [false, true].map { .wipe(backendPartition(RawMapID(isMetadata: $0, partition: number))) }
         case .write(let mapID, let key, let value):
             let key = Key(unchecked: Array(key))
-            guard let value else { return [.purge(partition(mapID), key)] }
-            return [.put(partition(mapID), key, Record(key: key, version: .zero, value: Array(value)))]
+            guard let value else { return [.purge(backendPartition(mapID), key)] }
+            return [.put(backendPartition(mapID), key, Record(key: key, version: .zero, value: Array(value)))]
         }
     }
 

@@ -21,14 +21,14 @@ enum ExportedTable {
     static func pointer(_ definition: Definition, for hostABI: UInt32) -> UnsafePointer<kv_backend_table>? {
         guard hostABI == UInt32(KV_BACKEND_ABI) else { return nil }
         let address = exported.withLock { exported in
-            let address = exported?.address ?? UInt(bitPattern: leakedCopy([make(definition)]))
+            let address = exported?.address ?? UInt(bitPattern: leakedCopy([makeTable(definition)]))
             exported = exported ?? (definition, address)
             return address
         }
         return UnsafePointer(bitPattern: address)
     }
 
-    private static func make(_ definition: Definition) -> kv_backend_table {
+    private static func makeTable(_ definition: Definition) -> kv_backend_table {
         let capabilities = definition.capabilities
         var table = kv_backend_table()
         (table.abi, table.table_size) = (UInt32(KV_BACKEND_ABI), UInt32(MemoryLayout<kv_backend_table>.size))
@@ -41,13 +41,14 @@ enum ExportedTable {
         table.open = { request, store, error in
             statusCode(error) { () throws(StorageError) in
                 guard let request, let store else { throw nullPointerError }
-                store.pointee = Handle(try ExportedTable.open(request.pointee)).retained()
+                store.pointee = StoreHandle(try ExportedTable.open(request.pointee)).retainedPointer()
             }
         }
-        table.close = { store, error in statusCode(error) { () throws(StorageError) in try Handle.take(store).close() }
+        table.close = { store, error in
+            statusCode(error) { () throws(StorageError) in try StoreHandle.take(store).close() }
         }
         table.destroy = { store, error in
-            statusCode(error) { () throws(StorageError) in try Handle.take(store).destroy() }
+            statusCode(error) { () throws(StorageError) in try StoreHandle.take(store).destroy() }
         }
         addOperations(to: &table)
         return table
@@ -57,7 +58,7 @@ enum ExportedTable {
         table.read = { store, space, partition, key, maximumBytes, sink, context, error in
             statusCode(error) { () throws(StorageError) in
                 guard let sink else { throw nullPointerError }
-                try Handle.store(store).read(RawMapID(space, partition), key.buffer, maximumBytes: maximumBytes) {
+                try StoreHandle.store(store).read(RawMapID(space, partition), key.buffer, maximumBytes: maximumBytes) {
                     sink(context, kv_span($0))
                 }
             }
@@ -68,19 +69,19 @@ enum ExportedTable {
                 let range = RawRange(
                     partition: scan.partition, after: scan.after.buffer, prefix: scan.prefix.buffer,
                     maximumBytes: scan.max_bytes)
-                try Handle.store(store).scan(range) { visit(context, kv_span($0), kv_span($1)) == 0 }
+                try StoreHandle.store(store).scan(range) { visit(context, kv_span($0), kv_span($1)) == 0 }
             }
         }
         table.apply = { store, operations, count, error in
             statusCode(error) { () throws(StorageError) in
-                try Handle.store(store).apply(
+                try StoreHandle.store(store).apply(
                     UnsafeBufferPointer(start: operations, count: count).map(RawOperation.init))
             }
         }
         table.statistics = { store, statistics, error in
             statusCode(error) { () throws(StorageError) in
                 guard let statistics else { throw nullPointerError }
-                let found = try Handle.store(store).statistics()
+                let found = try StoreHandle.store(store).statistics()
                 (statistics.pointee.keys, statistics.pointee.bytes_on_disk) = (found.keys, found.bytesOnDisk)
                 var reusable = kv_figure()
                 withUnsafeMutableBytes(of: &reusable.name) { $0.copyBytes(from: "reusable_bytes".utf8) }
@@ -99,7 +100,7 @@ enum ExportedTable {
             guard let name = option.name.map({ String(cString: $0) }), let text = option.value else {
                 throw nullPointerError
             }
-            context.options[name] = try ExportedOptions.value(String(cString: text), of: name, definition.factory)
+            context.options[name] = try ExportedOptions.parseValue(String(cString: text), of: name, definition.factory)
         }
         return try definition.open(context)
     }
@@ -108,22 +109,22 @@ enum ExportedTable {
 private let nullPointerError = StorageError(.invalid, "the host passed NULL for a required pointer")
 
 /// The object behind the host's opaque pointer to a store.
-private final class Handle {
+private final class StoreHandle {
     private let store: any RawStore
 
     init(_ store: any RawStore) { self.store = store }
 
-    func retained() -> OpaquePointer { OpaquePointer(Unmanaged.passRetained(self).toOpaque()) }
+    func retainedPointer() -> OpaquePointer { OpaquePointer(Unmanaged.passRetained(self).toOpaque()) }
 
     static func store(_ pointer: OpaquePointer?) throws(StorageError) -> any RawStore {
         guard let pointer else { throw nullPointerError }
-        return Unmanaged<Handle>.fromOpaque(UnsafeRawPointer(pointer)).takeUnretainedValue().store
+        return Unmanaged<StoreHandle>.fromOpaque(UnsafeRawPointer(pointer)).takeUnretainedValue().store
     }
 
     /// Returns the store and releases its handle. The host's pointer is invalid afterwards.
     static func take(_ pointer: OpaquePointer?) throws(StorageError) -> any RawStore {
         guard let pointer else { throw nullPointerError }
-        return Unmanaged<Handle>.fromOpaque(UnsafeRawPointer(pointer)).takeRetainedValue().store
+        return Unmanaged<StoreHandle>.fromOpaque(UnsafeRawPointer(pointer)).takeRetainedValue().store
     }
 }
 
@@ -174,12 +175,12 @@ private func statusCode(_ error: UnsafeMutablePointer<kv_error>?, _ body: () thr
                 $0.copyBytes(from: failure.cause.utf8.prefix($0.count - 1))
             }
         }
-        return failure.isTemporary ? Int32(KV_UNAVAILABLE) : failure.code.exported
+        return failure.isTemporary ? Int32(KV_UNAVAILABLE) : failure.code.cStatusCode
     }
 }
 
 extension StorageError.Code {
-    fileprivate var exported: Int32 {
+    fileprivate var cStatusCode: Int32 {
         switch self {
         case .full: Int32(KV_FULL)
         case .readOnly: Int32(KV_READ_ONLY)

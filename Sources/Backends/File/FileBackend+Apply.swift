@@ -6,16 +6,18 @@ extension FileBackend {
     /// one sync of the whole file system, which takes longer if other processes write heavily to it. A wipe is atomic:
     /// it begins with a durable marker, and opening the backend completes an interrupted wipe.
     public func apply(_ batch: [StorageOperation]) throws(StorageError) {
-        for operation in batch { try check(operation) }
+        for operation in batch { try validate(operation) }
         try writerState.withLock { writerState throws(StorageError) in
-            let directories = try openDirectories()
+            let directories = try usableDirectories()
             try directories.requireHiddenDirectories()
             do throws(StorageError) {
-                for run in FileBackend.runs(batch) {
+                for run in FileBackend.splitIntoRuns(batch) {
                     if case .wipe(let partition)? = run.first {
                         try wipe(partition, directories, &writerState)
                     } else {
-                        for part in try parts(run, directories) { try apply(part, directories, &writerState) }
+                        for part in try splitAfterOlderPuts(run, directories) {
+                            try apply(part, directories, &writerState)
+                        }
                     }
                 }
             } catch {
@@ -27,7 +29,7 @@ extension FileBackend {
         }
     }
 
-    private func check(_ operation: StorageOperation) throws(StorageError) {
+    private func validate(_ operation: StorageOperation) throws(StorageError) {
         try operation.validate(partitions: partitions, maximumValueLength: capabilities.maximumValueLength)
         guard case .put(let partition, let key, _) = operation else { return }
         guard key.partition(of: partitions) == partition else {
@@ -47,38 +49,38 @@ extension FileBackend {
     /// Splits a batch into runs: sequences of operations that `apply` can stage and commit together, with the same
     /// effect as applying them in order. Within a run, no key or metadata name appears twice, and removals come last.
     /// Each wipe is a separate run.
-    private static func runs(_ batch: [StorageOperation]) -> [[StorageOperation]] {
+    private static func splitIntoRuns(_ batch: [StorageOperation]) -> [[StorageOperation]] {
         if isAscending(batch) { return [batch] }
         var runs: [[StorageOperation]] = []
         var run: [StorageOperation] = []
         var keys: Set<Key> = []
         var names: Set<String> = []
         var hasRemovals = false
-        func end() {
+        func finishRun() {
             if !run.isEmpty { runs.append(run) }
             (run, keys, names, hasRemovals) = ([], [], [], false)
         }
         for operation in batch {
             switch operation {
             case .put(_, let key, _):
-                if hasRemovals || keys.contains(key) { end() }
+                if hasRemovals || keys.contains(key) { finishRun() }
                 keys.insert(key)
             case .purge(_, let key):
-                if keys.contains(key) { end() }
+                if keys.contains(key) { finishRun() }
                 keys.insert(key)
                 hasRemovals = true
             case .metadata(let scope, let name, let value):
-                let file = FileDirectories.name(scope, name)
-                if names.contains(file) || hasRemovals && value != nil { end() }
+                let file = FileDirectories.metadataFileName(scope, name)
+                if names.contains(file) || hasRemovals && value != nil { finishRun() }
                 names.insert(file)
                 hasRemovals = hasRemovals || value == nil
             case .wipe:
-                end()
+                finishRun()
             }
             run.append(operation)
-            if case .wipe = operation { end() }
+            if case .wipe = operation { finishRun() }
         }
-        end()
+        finishRun()
         return runs
     }
 
@@ -86,12 +88,13 @@ extension FileBackend {
     /// version. Such a put renames its file into one directory, and then removes the old file from the other directory.
     /// After a crash between these steps, opening the backend keeps the record with the newer version. That undoes the
     /// put, so no later operation of the batch may be visible yet.
-    private func parts(
+    private func splitAfterOlderPuts(
         _ run: [StorageOperation], _ directories: FileDirectories
     ) throws(StorageError) -> [ArraySlice<StorageOperation>] {
         var parts: [ArraySlice<StorageOperation>] = []
         var start = 0
-        for (index, operation) in run.enumerated() where try replacesNewerInOtherDirectory(operation, directories) {
+        for (index, operation) in run.enumerated() where try replacesNewerRecordInOtherDirectory(operation, directories)
+        {
             parts.append(run[start...index])
             start = index + 1
         }
@@ -99,18 +102,18 @@ extension FileBackend {
         return parts
     }
 
-    private func replacesNewerInOtherDirectory(
+    private func replacesNewerRecordInOtherDirectory(
         _ operation: StorageOperation, _ directories: FileDirectories
     ) throws(StorageError) -> Bool {
         guard case .put(let partition, let key, let record) = operation,
             let location = shards[Int(partition.rawValue)].state.withLock({ shard in
                 // Usually there are no tombstones to look for.
-                record.isTombstone || shard.index.tombstones > 0 ? shard.index.location(of: key) : nil
+                record.isTombstone || shard.index.tombstoneCount > 0 ? shard.index.location(of: key) : nil
             }),
             (location == .tombstone) != record.isTombstone
         else { return false }
         do throws(StorageError) {
-            return try directories.header(location, key).map { $0.version >= record.version } ?? false
+            return try directories.readHeader(location, key).map { $0.version >= record.version } ?? false
         } catch  where error.code == .damaged {
             return false
         }
@@ -143,12 +146,12 @@ extension FileBackend {
         _ directories: FileDirectories, _ writerState: inout FileWriterState
     ) throws(StorageError) {
         var staged = staged
-        var removals = Removals()
+        var cleanup = PendingCleanup()
         var failure: StorageError?
         do throws(StorageError) {
             for (operation, temporary) in staged {
-                let capacity = SpareFiles.limit - writerState.spares.count
-                try commit(operation, temporary, directories, &removals, spareCapacity: capacity)
+                let capacity = SpareFiles.maximumCount - writerState.spares.count
+                try commit(operation, temporary, directories, &cleanup, spareCapacity: capacity)
                 staged.removeFirst()
             }
         } catch {
@@ -157,21 +160,22 @@ extension FileBackend {
             for (_, temporary) in staged { discard(temporary, directories) }
         }
         // New files become durable before old files are removed, so that a crash never leaves a key with neither.
-        try directories.syncDirectories(removals.written)
+        try directories.syncDirectories(cleanup.writtenDirectories)
         // The replaced files become spares only now. Before the directories are synced, a power failure may restore the
         // files' old names.
-        writerState.spares.add(removals.replaced)
+        writerState.spares.add(cleanup.newSpares)
         spareCount.store(writerState.spares.count, ordering: .relaxed)
         if failure == nil {
-            for operation in run { try removeFromIndex(operation, directories, &removals) }
+            for operation in run { try removeFromIndex(operation, directories, &cleanup) }
         }
-        try remove(removals, directories)
+        try remove(cleanup, directories)
         if let failure { throw failure }
     }
 
     /// Renames a staged file to its final name and updates the index.
     private func commit(
-        _ operation: StorageOperation, _ temporary: String, _ directories: FileDirectories, _ removals: inout Removals,
+        _ operation: StorageOperation, _ temporary: String, _ directories: FileDirectories,
+        _ cleanup: inout PendingCleanup,
         spareCapacity capacity: Int
     ) throws(StorageError) {
         switch operation {
@@ -180,18 +184,18 @@ extension FileBackend {
             try FileName.withName(of: key) { name throws(StorageError) in
                 // Files with hashed names can't be reused, because the attribute that holds their key would remain.
                 let capacity = FileName.isHashed(name) ? 0 : capacity
-                try move(
-                    temporary, from: directories.temporary, to: directories[location], name, &removals,
+                try moveIntoPlace(
+                    temporary, from: directories.temporary, to: directories[location], name, &cleanup,
                     spareCapacity: capacity)
             }
-            let before = shards[Int(partition.rawValue)].state.withLock { $0.index.set(key, location) }
-            if let before, before != location {
-                removals.add(directories[before], FileName.name(of: key), .predecessor)
+            let previousLocation = shards[Int(partition.rawValue)].state.withLock { $0.index.set(key, location) }
+            if let previousLocation, previousLocation != location {
+                cleanup.addRemoval(directories[previousLocation], FileName.name(of: key), .superseded)
             }
         case .metadata(let scope, let name, _):
-            let name = FileDirectories.name(scope, name)
-            try move(
-                temporary, from: directories.temporary, to: directories.metadata, name, &removals,
+            let name = FileDirectories.metadataFileName(scope, name)
+            try moveIntoPlace(
+                temporary, from: directories.temporary, to: directories.metadata, name, &cleanup,
                 spareCapacity: capacity)
         default: break
         }
@@ -199,17 +203,17 @@ extension FileBackend {
 
     /// Renames a staged file to its final name. The replaced file gets the temporary name and becomes a spare, which a
     /// later batch overwrites, if the file is reusable and the limit on spare files allows it.
-    private func move(
+    private func moveIntoPlace(
         _ temporary: String, from directory: OpenDirectory, to target: OpenDirectory, _ name: UnsafePointer<CChar>,
-        _ removals: inout Removals, spareCapacity capacity: Int
+        _ cleanup: inout PendingCleanup, spareCapacity capacity: Int
     ) throws(StorageError) {
-        if removals.replaced.count < capacity, target.isReusable(name, atMost: SpareFiles.maximumFileBytes),
+        if cleanup.newSpares.count < capacity, target.isReusable(name, atMost: SpareFiles.maximumFileBytes),
             directory.exchange(temporary, with: target, name)
         {
-            removals.replaced.append(temporary)
+            cleanup.newSpares.append(temporary)
         } else {
             try directory.move(temporary, to: target, as: name)
         }
-        removals.markWritten(target)
+        cleanup.markWritten(target)
     }
 }

@@ -4,45 +4,45 @@ import Synchronization
 extension FileBackend {
     /// See `StorageBackend.read`. Opens one file.
     public func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
-        if let record = try valueWithoutIndex(partition, key) { return record }
-        return try find(partition, key) { directories, location throws(StorageError) in
-            try directories.record(location, key)
+        if let record = try readWithoutIndex(partition, key) { return record }
+        return try readThroughIndex(partition, key) { directories, location throws(StorageError) in
+            try directories.readRecord(location, key)
         }
     }
 
     /// See `StorageBackend.version`. Opens one file and reads only its attribute.
     public func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
-        try find(partition, key) { directories, location throws(StorageError) in
-            try directories.header(location, key)?.version
+        try readThroughIndex(partition, key) { directories, location throws(StorageError) in
+            try directories.readHeader(location, key)?.version
         }
     }
 
     /// Looks up the key in the index and passes its location to `body`, which returns `nil` if there is no file at that
     /// location. In that case the lookup is repeated, because a concurrent batch may have moved the record and updated
     /// the index.
-    func find<Result: Sendable>(
+    func readThroughIndex<Result: Sendable>(
         _ partition: PartitionID, _ key: Key,
         _ body: (FileDirectories, KeyIndex.Location) throws(StorageError) -> Result?
     ) throws(StorageError) -> Result? {
         guard Int(partition.rawValue) < partitions else {
-            _ = try openDirectories()
+            _ = try usableDirectories()
             return nil
         }
         return try retryingOnReuse { () throws(StorageError) -> Result? in
-            var last: KeyIndex.Location?
+            var previousLocation: KeyIndex.Location?
             while true {
                 let (directories, location) = try withShard(partition) { shard, directories in
                     (directories, shard.index.location(of: key))
                 }
                 guard let location else { return nil }
                 if let found = try body(directories, location) { return found }
-                guard location != last else {
+                guard location != previousLocation else {
                     throw StorageError(
                         .damaged,
                         "a key's file was deleted externally; the record must be repaired from another replica",
                         path: directories[location].path)
                 }
-                last = location
+                previousLocation = location
             }
         }
     }
@@ -54,7 +54,7 @@ extension FileBackend {
     /// current record.
     /// - Returns: `nil` if the index must be consulted: there is no such file, the file is corrupt, or a batch was
     ///   renaming files.
-    private func valueWithoutIndex(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
+    private func readWithoutIndex(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         let before = renameSequence.load(ordering: .acquiring)
         guard before.isMultiple(of: 2), Int(partition.rawValue) < partitions,
             key.partition(of: partitions) == partition
@@ -62,7 +62,7 @@ extension FileBackend {
         let directories = try withShard(partition) { _, directories in directories }
         let record: Record?
         do throws(StorageError) {
-            record = try directories.record(.value, key)
+            record = try directories.readRecord(.value, key)
         } catch {
             // The caller now reads through the index, and gets this error again if it affects the key.
             return nil

@@ -4,42 +4,44 @@ import Synchronization
 extension FileBackend {
     /// The work that remains after a run (a part of a batch) has renamed its files into place: the directories to sync,
     /// and then the files to remove or to reuse.
-    struct Removals {
+    struct PendingCleanup {
         enum Origin {
             /// The file was replaced by a record in the other directory (values or tombstones).
-            case predecessor
+            case superseded
             case purge(PartitionID, Key, KeyIndex.Location)
             case metadata
         }
 
+        /// The files to remove, in order.
         fileprivate var files: [(directory: OpenDirectory, name: String, origin: Origin)] = []
+        /// The directories of `files`, which must be synced after the removals.
         fileprivate var directories: [OpenDirectory] = []
         /// The directories that have new entries.
-        private(set) var written: [OpenDirectory] = []
+        private(set) var writtenDirectories: [OpenDirectory] = []
         /// Temporary names of former record files, to be reused.
-        var replaced: [String] = []
+        var newSpares: [String] = []
 
-        mutating func add(_ directory: OpenDirectory, _ name: String, _ origin: Origin) {
+        mutating func addRemoval(_ directory: OpenDirectory, _ name: String, _ origin: Origin) {
             files.append((directory, name, origin))
             if !directories.contains(where: { $0 === directory }) { directories.append(directory) }
         }
 
         mutating func markWritten(_ directory: OpenDirectory) {
-            if !written.contains(where: { $0 === directory }) { written.append(directory) }
+            if !writtenDirectories.contains(where: { $0 === directory }) { writtenDirectories.append(directory) }
         }
     }
 
     /// Removes deleted records from the index, so that no reader looks for a file that is about to be deleted.
     func removeFromIndex(
-        _ operation: StorageOperation, _ directories: FileDirectories, _ removals: inout Removals
+        _ operation: StorageOperation, _ directories: FileDirectories, _ cleanup: inout PendingCleanup
     ) throws(StorageError) {
         switch operation {
         case .purge(let partition, let key):
             if let location = shards[Int(partition.rawValue)].state.withLock({ $0.index.remove(key) }) {
-                removals.add(directories[location], FileName.name(of: key), .purge(partition, key, location))
+                cleanup.addRemoval(directories[location], FileName.name(of: key), .purge(partition, key, location))
             }
         case .metadata(let scope, let name, nil):
-            removals.add(directories.metadata, FileDirectories.name(scope, name), .metadata)
+            cleanup.addRemoval(directories.metadata, FileDirectories.metadataFileName(scope, name), .metadata)
         default: break
         }
     }
@@ -48,32 +50,34 @@ extension FileBackend {
     /// - Throws: `.poisoned` if a replaced record's file remains. The key then has two files, and only reopening the
     ///   backend chooses between them and completes the run. After any other failure, the keys whose files were not
     ///   removed are added back to the index, as if the batch had ended there, and the system's error is thrown.
-    func remove(_ removals: Removals, _ directories: FileDirectories) throws(StorageError) {
-        for (index, file) in removals.files.enumerated() {
+    func remove(_ cleanup: PendingCleanup, _ directories: FileDirectories) throws(StorageError) {
+        for (index, file) in cleanup.files.enumerated() {
             do throws(StorageError) {
                 try file.directory.remove(file.name)
             } catch {
-                for (_, _, origin) in removals.files[index...] {
+                for (_, _, origin) in cleanup.files[index...] {
                     switch origin {
-                    case .predecessor: throw FileBackend.partialBatchError(error)
+                    case .superseded: throw FileBackend.partialBatchError(error)
                     case .purge(let partition, let key, let location):
                         shards[Int(partition.rawValue)].state.withLock { _ = $0.index.set(key, location) }
                     case .metadata: break
                     }
                 }
-                try directories.syncDirectories(removals.directories)
+                try directories.syncDirectories(cleanup.directories)
                 throw error
             }
         }
-        try directories.syncDirectories(removals.directories)
+        try directories.syncDirectories(cleanup.directories)
     }
 
+    /// Removes a partition's records and metadata. First writes a durable marker file, so that opening the backend
+    /// completes the wipe after a crash.
     func wipe(_ partition: PartitionID, _ directories: FileDirectories, _ writerState: inout FileWriterState)
         throws(StorageError)
     {
-        let temporary = writerState.newName()
-        let code = try directories.temporary.newFile(temporary).sync()
-        guard code == 0 else { throw .poisoning(code, path: directories.temporary.path) }
+        let temporary = writerState.nextTemporaryName()
+        let code = try directories.temporary.createFile(temporary).sync()
+        guard code == 0 else { throw .syncFailure(code, path: directories.temporary.path) }
         try directories.temporary.move(
             temporary, to: directories.metadata, as: FileDirectories.wipeMarkerName(partition))
         try directories.syncDirectories([directories.metadata])

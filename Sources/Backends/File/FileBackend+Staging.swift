@@ -12,30 +12,30 @@ extension FileBackend {
         _ run: ArraySlice<StorageOperation>, _ directories: FileDirectories, _ writerState: inout FileWriterState
     ) throws(StorageError) -> ArraySlice<(operation: StorageOperation, temporary: String)> {
         var staged: [(operation: StorageOperation, temporary: String)] = []
-        let syncsAll = run.count { $0.storesFile } >= FileBackend.syncfsThreshold
+        let usesSyncfs = run.count { $0.storesFile } >= FileBackend.syncfsThreshold
         if writerState.spares.count > 0 { announceReuse() }
         do throws(StorageError) {
             // These files stay open until they are synced individually. There are fewer than `syncfsThreshold`.
-            var open: [StagedFile] = []
+            var unsyncedFiles: [StagedFile] = []
             for operation in run where operation.storesFile {
                 let spare = writerState.spares.take()
-                let name = spare ?? writerState.newName()
+                let name = spare ?? writerState.nextTemporaryName()
                 staged.append((operation, name))
                 let file: OpenFile
                 var previousLength = 0
                 if spare == nil {
-                    file = try directories.temporary.newFile(name)
+                    file = try directories.temporary.createFile(name)
                 } else {
                     file = try directories.temporary.openForReuse(name, length: &previousLength)
                 }
                 let length = try write(operation, to: file)
                 if previousLength > length { try file.truncate(at: length) }
-                if syncsAll { continue }
+                if usesSyncfs { continue }
                 file.startWriteback()
-                open.append(StagedFile(file))
+                unsyncedFiles.append(StagedFile(file))
             }
-            for file in open { try poisoning(file.file.sync(), directories) }
-            if syncsAll { try sync(staged, directories) }
+            for file in unsyncedFiles { try requireSyncSuccess(file.file.sync(), directories) }
+            if usesSyncfs { try sync(staged, directories) }
         } catch {
             for (_, temporary) in staged { discard(temporary, directories) }
             throw error
@@ -61,34 +61,35 @@ extension FileBackend {
             }
             return record.value?.count ?? 0
         case .metadata(let scope, let name, let value?):
-            let content = FileDirectories.metadataContent(FileDirectories.name(scope, name), value)
+            let content = FileDirectories.metadataFileContent(FileDirectories.metadataFileName(scope, name), value)
             try file.write(content)
             return content.count
         default: return 0
         }
     }
 
-    private func poisoning(_ code: Int32, _ directories: FileDirectories) throws(StorageError) {
-        guard code == 0 else { throw .poisoning(code, path: directories.temporary.path) }
+    /// Throws `.poisoned` unless `code`, the `errno` of a sync, is zero.
+    private func requireSyncSuccess(_ code: Int32, _ directories: FileDirectories) throws(StorageError) {
+        guard code == 0 else { throw .syncFailure(code, path: directories.temporary.path) }
     }
 
     private func sync(
         _ staged: [(operation: StorageOperation, temporary: String)], _ directories: FileDirectories
     ) throws(StorageError) {
         guard let code = directories.temporary.syncFileSystem() else {
-            for (_, name) in staged { try sync(name, directories) }
+            for (_, name) in staged { try syncTemporaryFile(name, directories) }
             return
         }
-        try poisoning(code, directories)
+        try requireSyncSuccess(code, directories)
     }
 
-    private func sync(_ temporary: String, _ directories: FileDirectories) throws(StorageError) {
-        guard let file = try directories.temporary.file(temporary) else {
+    private func syncTemporaryFile(_ temporary: String, _ directories: FileDirectories) throws(StorageError) {
+        guard let file = try directories.temporary.openFile(temporary) else {
             throw StorageError(
                 .io, "a temporary file disappeared; make sure that no other process writes to the data directory",
                 path: directories.temporary.path)
         }
-        try poisoning(file.sync(), directories)
+        try requireSyncSuccess(file.sync(), directories)
     }
 
     /// Removes a temporary file. Errors are ignored, because opening the backend also removes temporary files.

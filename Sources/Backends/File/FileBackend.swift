@@ -26,15 +26,16 @@ public final class FileBackend: StorageBackend {
     /// Otherwise any part of the batch may remain.
     public let capabilities = BackendCapabilities(
         atomicBatches: false, durable: true, orderedScan: true,
-        maximumValueLength: FileDirectories.longestValue)
+        maximumValueLength: FileDirectories.maximumValueLength)
 
     /// A page of a scan ends after this many bytes of values.
-    private static let pageBytes = 16 << 20
+    private static let maximumScanPageBytes = 16 << 20
 
     let partitions: Int
     let path: String
     /// The key index and its lock for each partition, by partition ID.
     let shards: [FileShard]
+    /// Whether a failure, such as a failed fsync, has made the backend unusable until it is reopened.
     let isPoisoned = Atomic<Bool>(false)
     /// A sequence counter that is odd while a batch is renaming files. During that time, the index may not match the
     /// files' locations.
@@ -44,7 +45,8 @@ public final class FileBackend: StorageBackend {
     /// How many times a batch has started to overwrite former record files.
     let reuseCount = Atomic<UInt64>(0)
     let spareCount = Atomic<Int>(0)
-    private let ignoredCount: Int
+    /// The number of files that opening the backend skipped because they are not records.
+    private let ignoredFileCount: Int
 
     /// Opens the directory, removes the leftovers of an interrupted batch, and indexes the keys. O(number of keys).
     /// - Throws: `.unsupported` on a file system that lacks user extended attributes or does not compare names exactly;
@@ -57,7 +59,7 @@ public final class FileBackend: StorageBackend {
         partitions = context.partitions
         path = context.path
         let loader = try FileLoader(path, partitions: partitions)
-        ignoredCount = loader.ignoredCount
+        ignoredFileCount = loader.ignoredEntryCount
         shards = loader.indexes.map { FileShard(directories: FileDirectories(sharing: loader.directories), index: $0) }
     }
 
@@ -72,10 +74,10 @@ public final class FileBackend: StorageBackend {
         var entries: [ScanPage.Entry] = []
         var bytes = 0
         for key in keys {
-            guard bytes < FileBackend.pageBytes else { return ScanPage(entries: entries, isLast: false) }
+            guard bytes < FileBackend.maximumScanPageBytes else { return ScanPage(entries: entries, isLast: false) }
             do throws(StorageError) {
                 // Skips a key that has been purged since the index was read.
-                guard let record = try record(request.partition, key, withValue: request.values) else { continue }
+                guard let record = try readRecord(request.partition, key, withValue: request.values) else { continue }
                 bytes += record.value?.count ?? 0
                 entries.append(ScanPage.Entry(key: key, record: record))
             } catch  where error.code == .damaged {
@@ -91,39 +93,39 @@ public final class FileBackend: StorageBackend {
         return ScanPage(entries: entries, isLast: isLast)
     }
 
-    private func record(_ partition: PartitionID, _ key: Key, withValue: Bool) throws(StorageError) -> Record? {
+    private func readRecord(_ partition: PartitionID, _ key: Key, withValue: Bool) throws(StorageError) -> Record? {
         if withValue { return try read(partition, key) }
-        return try find(partition, key) { directories, location throws(StorageError) in
-            try directories.header(location, key)?.record(value: [])
+        return try readThroughIndex(partition, key) { directories, location throws(StorageError) in
+            try directories.readHeader(location, key)?.record(value: [])
         }
     }
 
     /// See `StorageBackend.metadata`. Opens one file.
     public func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]? {
         try MetadataScope.validate(name: name)
-        let directories = try openDirectories()
+        let directories = try usableDirectories()
         return try retryingOnReuse { () throws(StorageError) in
-            try directories.metadataValue(FileDirectories.name(scope, name))
+            try directories.metadataValue(FileDirectories.metadataFileName(scope, name))
         }
     }
 
     /// See `StorageBackend.statistics`. The key count is exact, and the disk usage is estimated from a sample of files.
     public func statistics() throws(StorageError) -> BackendStatistics {
-        let directories = try openDirectories()
+        let directories = try usableDirectories()
         try directories.requireHiddenDirectories()
         var (count, bytes) = (0, 0.0)
         // Sample about 512 files in total, because a small sample would miss a few large values among many small ones.
         let limit = max(4, 512 / max(1, shards.count))
         for shard in shards {
             let (keys, sample) = shard.state.withLock { ($0.index.count, $0.index.sample(limit)) }
-            let sampled = sample.reduce(0) { $0 + directories[$1.location].size(of: FileName.name(of: $1.key)) }
+            let sampled = sample.reduce(0) { $0 + directories[$1.location].diskUsage(of: FileName.name(of: $1.key)) }
             count += keys
             bytes += Double(sampled) / Double(max(1, sample.count)) * Double(keys)
         }
         return BackendStatistics(
             keys: UInt64(count), bytesOnDisk: UInt64(bytes), bytesFree: try directories.values.freeBytes(),
             details: [
-                ("ignored_files", UInt64(ignoredCount)),
+                ("ignored_files", UInt64(ignoredFileCount)),
                 ("spare_files", UInt64(max(0, spareCount.load(ordering: .relaxed)))),
             ])
     }
@@ -133,15 +135,16 @@ public final class FileBackend: StorageBackend {
         _ partition: PartitionID, _ body: (inout FileShard.State, FileDirectories) -> Result
     ) throws(StorageError) -> Result {
         try shards[Int(partition.rawValue)].state.withLock { shard throws(StorageError) in
-            body(&shard, try usable(shard.directories))
+            body(&shard, try requireUsable(shard.directories))
         }
     }
 
-    func openDirectories() throws(StorageError) -> FileDirectories {
-        try shards[0].state.withLock { shard throws(StorageError) in try usable(shard.directories) }
+    /// Returns the backend's directories. Throws if the backend is closed or poisoned.
+    func usableDirectories() throws(StorageError) -> FileDirectories {
+        try shards[0].state.withLock { shard throws(StorageError) in try requireUsable(shard.directories) }
     }
 
-    private func usable(_ directories: FileDirectories?) throws(StorageError) -> FileDirectories {
+    private func requireUsable(_ directories: FileDirectories?) throws(StorageError) -> FileDirectories {
         guard let directories else { throw StorageError(.closed, "the file backend is closed", path: path) }
         guard !isPoisoned.load(ordering: .relaxed) else {
             throw StorageError(.poisoned, "an earlier fsync failed; restart the node to reopen the backend", path: path)
@@ -163,20 +166,20 @@ public final class FileBackend: StorageBackend {
 
     /// Closes the backend, and removes the files of all keys and the hidden directories. Other files remain.
     public func destroy() throws(StorageError) {
-        let directories = try openDirectories()
+        let directories = try usableDirectories()
         let indexes = shards.map { shard in shard.state.withLock { $0.index } }
         try close()
         for index in indexes {
             for key in index.page(after: nil, prefix: [], limit: .max).keys {
                 // A file that a user put into the directory is indexed like a key, but has no header. Keep it.
                 let name = FileName.name(of: key)
-                let header = try directories.values.file(name)?
+                let header = try directories.values.openFile(name)?
                     .attribute(OpenFile.headerAttribute, limit: RecordHeader.length)
                 if header != nil { try directories.values.remove(name) }
             }
         }
         for (directory, name) in zip(
-            [directories.tombstones, directories.metadata, directories.temporary], FileDirectories.hiddenNames)
+            [directories.tombstones, directories.metadata, directories.temporary], FileDirectories.hiddenDirectoryNames)
         {
             var names: [String] = []
             _ = try directory.forEachFile { names.append($0) }

@@ -5,8 +5,8 @@ import KVProtocols
 /// This is a class, so that a reader keeps all directories open with one reference.
 final class FileDirectories: Sendable {
     /// The maximum length of a value, in bytes.
-    static let longestValue = 64 << 20
-    static let hiddenNames = [".backend-tombstones", ".backend-metadata", ".backend-temporary"]
+    static let maximumValueLength = 64 << 20
+    static let hiddenDirectoryNames = [".backend-tombstones", ".backend-metadata", ".backend-temporary"]
 
     /// The data directory itself: one file per live key.
     let values: OpenDirectory
@@ -22,10 +22,10 @@ final class FileDirectories: Sendable {
 
     init(_ path: String) throws(StorageError) {
         values = try OpenDirectory(opening: path)
-        isNew = !values.exists(FileDirectories.hiddenNames[0])
-        tombstones = try OpenDirectory(FileDirectories.hiddenNames[0], in: values)
-        metadata = try OpenDirectory(FileDirectories.hiddenNames[1], in: values)
-        temporary = try OpenDirectory(FileDirectories.hiddenNames[2], in: values)
+        isNew = !values.exists(FileDirectories.hiddenDirectoryNames[0])
+        tombstones = try OpenDirectory(FileDirectories.hiddenDirectoryNames[0], in: values)
+        metadata = try OpenDirectory(FileDirectories.hiddenDirectoryNames[1], in: values)
+        temporary = try OpenDirectory(FileDirectories.hiddenDirectoryNames[2], in: values)
     }
 
     /// Creates a second object for the same open directories. It has a separate reference count, so that threads don't
@@ -47,7 +47,7 @@ final class FileDirectories: Sendable {
 
     /// - Throws: `.damaged` if one of the directories was deleted.
     func requireHiddenDirectories() throws(StorageError) {
-        guard let name = FileDirectories.hiddenNames.first(where: values.isMissing) else { return }
+        guard let name = FileDirectories.hiddenDirectoryNames.first(where: values.isMissing) else { return }
         throw StorageError(
             .damaged,
             "writes are rejected because a directory of the backend was deleted while in use; if there is no other "
@@ -58,26 +58,28 @@ final class FileDirectories: Sendable {
 
     /// The header of a key's record; `nil` if the file is missing.
     /// - Throws: `.damaged` if the file has no header, or the header doesn't match the file.
-    func header(_ location: KeyIndex.Location, _ key: Key) throws(StorageError) -> RecordHeader? {
+    func readHeader(_ location: KeyIndex.Location, _ key: Key) throws(StorageError) -> RecordHeader? {
         try withFile(location, key) { file throws(StorageError) in
-            let header = try FileDirectories.header(of: file, location)
-            guard header.valueLength == (try file.length()) else { throw FileDirectories.corruption("") }
+            let header = try FileDirectories.readHeader(of: file, location)
+            guard header.valueLength == (try file.length()) else { throw FileDirectories.corruptionError("") }
             return header
         }
     }
 
     /// The verified record of a key; `nil` when the file is missing.
-    func record(_ location: KeyIndex.Location, _ key: Key) throws(StorageError) -> Record? {
+    func readRecord(_ location: KeyIndex.Location, _ key: Key) throws(StorageError) -> Record? {
         try withFile(location, key) { file throws(StorageError) in
-            let header = try FileDirectories.header(of: file, location)
+            let header = try FileDirectories.readHeader(of: file, location)
             // A corrupt length must not cause an allocation of gigabytes.
-            guard header.valueLength <= FileDirectories.longestValue else { throw FileDirectories.corruption("") }
+            guard header.valueLength <= FileDirectories.maximumValueLength else {
+                throw FileDirectories.corruptionError("")
+            }
             // Reads one byte more than expected, to detect a longer file without querying its length.
             guard let value = try file.read(header.valueLength, atMost: header.valueLength + 1) else {
-                throw FileDirectories.corruption("")
+                throw FileDirectories.corruptionError("")
             }
             let record = header.record(value: value)
-            guard record.isIntact(for: key) else { throw FileDirectories.corruption("") }
+            guard record.isIntact(for: key) else { throw FileDirectories.corruptionError("") }
             return record
         }
     }
@@ -89,7 +91,7 @@ final class FileDirectories: Sendable {
     ) throws(StorageError) -> Result? {
         let directory = self[location]
         return try FileName.withName(of: key) { name throws(StorageError) in
-            guard let file = try directory.file(name) else { return nil }
+            guard let file = try directory.openFile(name) else { return nil }
             do throws(StorageError) {
                 return try body(file)
             } catch {
@@ -102,16 +104,16 @@ final class FileDirectories: Sendable {
 
     /// Reads the header from the extended attribute. Only regular files can have that attribute, so anything else at a
     /// record's path counts as corruption.
-    private static func header(of file: borrowing OpenFile, _ location: KeyIndex.Location) throws(StorageError)
+    private static func readHeader(of file: borrowing OpenFile, _ location: KeyIndex.Location) throws(StorageError)
         -> RecordHeader
     {
         guard let header = try file.header(), header.isTombstone == (location == .tombstone) else {
-            throw corruption("")
+            throw corruptionError("")
         }
         return header
     }
 
-    static func corruption(_ path: String) -> StorageError {
+    static func corruptionError(_ path: String) -> StorageError {
         StorageError(
             .damaged,
             """
@@ -122,34 +124,34 @@ final class FileDirectories: Sendable {
 
     // MARK: Metadata
 
-    static func name(_ scope: MetadataScope, _ name: String) -> String {
+    static func metadataFileName(_ scope: MetadataScope, _ name: String) -> String {
         switch scope {
         case .node: "node.\(name)"
-        case .partition(let partition): metadataPrefix(partition) + name
+        case .partition(let partition): metadataFilePrefix(partition) + name
         }
     }
 
-    static func metadataPrefix(_ partition: PartitionID) -> String { "partition.\(partition.rawValue)." }
+    static func metadataFilePrefix(_ partition: PartitionID) -> String { "partition.\(partition.rawValue)." }
 
     /// The name of the file that marks a wipe in progress. The next process that opens the backend completes the wipe.
     static func wipeMarkerName(_ partition: PartitionID) -> String { "\(wipeMarkerPrefix)\(partition.rawValue)" }
     static let wipeMarkerPrefix = "wiping."
 
-    static func metadataContent(_ name: String, _ value: [UInt8]) -> [UInt8] {
+    static func metadataFileContent(_ name: String, _ value: [UInt8]) -> [UInt8] {
         let checksum = CRC32C.checksum(Array(name.utf8) + value)
         return (0..<4).map { UInt8(truncatingIfNeeded: checksum >> UInt32($0 * 8)) } + value
     }
 
     /// Reads and verifies the metadata file `name`, and returns its value, or `nil` if the file is missing.
     func metadataValue(_ name: String) throws(StorageError) -> [UInt8]? {
-        guard let file = try metadata.file(name) else { return nil }
+        guard let file = try metadata.openFile(name) else { return nil }
         let length = try file.length()
         let path = "\(metadata.path)/\(name)"
         guard length <= MetadataScope.maximumValueLength + 4, let content = try file.read(length, atMost: length) else {
-            throw FileDirectories.corruption(path)
+            throw FileDirectories.corruptionError(path)
         }
         let value = Array(content.dropFirst(4))
-        guard content == FileDirectories.metadataContent(name, value) else {
+        guard content == FileDirectories.metadataFileContent(name, value) else {
             throw StorageError(
                 .damaged,
                 """

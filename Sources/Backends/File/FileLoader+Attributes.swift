@@ -17,15 +17,15 @@ extension FileLoader {
     /// - Throws: `.damaged`, with a message that lists the commands that copy attributes.
     func requireAttributes() throws(StorageError) {
         guard !directories.isNew else { return try writeMarkerAttribute() }
-        var (missing, withHeader) = (filesWithoutKey, 0)
-        for (key, location) in sample() {
-            guard let file = try directories[location].file(FileName.name(of: key)) else { continue }
+        var (withoutHeader, withHeader) = (missingKeyAttributeCount, 0)
+        for (key, location) in sampleKeys() {
+            guard let file = try directories[location].openFile(FileName.name(of: key)) else { continue }
             // Even an invalid header shows that attributes were copied.
             let hasHeader = try file.attribute(OpenFile.headerAttribute, limit: RecordHeader.length) != nil
-            if hasHeader { withHeader += 1 } else { missing += 1 }
+            if hasHeader { withHeader += 1 } else { withoutHeader += 1 }
         }
-        let threshold = try isMarked() ? FileLoader.minimumMissingHeaders : 1
-        guard missing >= threshold, missing > withHeader else { return try writeMarkerAttribute() }
+        let threshold = try hasMarkerAttribute() ? FileLoader.minimumMissingHeaders : 1
+        guard withoutHeader >= threshold, withoutHeader > withHeader else { return try writeMarkerAttribute() }
         throw StorageError(
             .damaged,
             """
@@ -36,28 +36,28 @@ extension FileLoader {
             path: directories.values.path)
     }
 
-    private func isMarked() throws(StorageError) -> Bool {
-        try directories.tombstones.file(".")?.attribute(FileLoader.markerAttribute, limit: 1) != nil
+    private func hasMarkerAttribute() throws(StorageError) -> Bool {
+        try directories.tombstones.openFile(".")?.attribute(FileLoader.markerAttribute, limit: 1) != nil
     }
 
     /// Whether a node has already used this directory. A node stores metadata before it writes any key.
-    func isInUse() throws(StorageError) -> Bool {
+    func wasUsedByNode() throws(StorageError) -> Bool {
         var count = 0
         _ = try directories.metadata.forEachFile { _ in count += 1 }
         if count > 0 { return true }
-        return try isMarked()
+        return try hasMarkerAttribute()
     }
 
     /// A sample of keys, spread evenly over the directory.
-    private func sample() -> [(key: Key, location: KeyIndex.Location)] {
-        let each = max(1, FileLoader.sampleSize / partitions)
-        let all = indexes.flatMap { $0.sample(each) }
+    private func sampleKeys() -> [(key: Key, location: KeyIndex.Location)] {
+        let keysPerPartition = max(1, FileLoader.sampleSize / partitions)
+        let all = indexes.flatMap { $0.sample(keysPerPartition) }
         let step = max(1, all.count / FileLoader.sampleSize)
         return stride(from: 0, to: all.count, by: step).map { all[$0] }
     }
 
     private func writeMarkerAttribute() throws(StorageError) {
-        guard try !isMarked(), let directory = try directories.tombstones.file(".") else { return }
+        guard try !hasMarkerAttribute(), let directory = try directories.tombstones.openFile(".") else { return }
         do {
             try directory.setAttribute(FileLoader.markerAttribute, [1])
         } catch  where error.code == .full {

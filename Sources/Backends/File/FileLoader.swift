@@ -4,11 +4,12 @@ import KVProtocols
 struct FileLoader {
     let directories: FileDirectories
     let partitions: Int
+    /// The key index of each partition, by partition ID.
     private(set) var indexes: [KeyIndex]
     /// The number of directory entries that are not records: other files, links and subdirectories.
-    private(set) var ignoredCount = 0
+    private(set) var ignoredEntryCount = 0
     /// The number of files whose name is a hash of their key, but which lack the attribute that holds the key itself.
-    private(set) var filesWithoutKey = 0
+    private(set) var missingKeyAttributeCount = 0
 
     /// Opens the directory. O(number of keys), without opening their files.
     /// - Throws: `.unsupported`, `.readOnly`, `.full`, `.io`.
@@ -17,11 +18,11 @@ struct FileLoader {
         self.partitions = partitions
         indexes = [KeyIndex](repeating: KeyIndex(), count: partitions)
         try removeTemporaryFiles()
-        try probe()
+        try checkFileSystemFeatures()
         // A process may have renamed files and then died before syncing. The renames must be durable before the next
         // steps delete the replaced files.
         try sync()
-        try list()
+        try buildIndexes()
         try requireAttributes()
         try finishWipes()
         try sync()
@@ -41,21 +42,22 @@ struct FileLoader {
     }
 
     /// Tests whether the file system has the features that the backend needs.
-    private func probe() throws(StorageError) {
+    private func checkFileSystemFeatures() throws(StorageError) {
         let name = "probe-\u{E9}"
         do throws(StorageError) {
-            let file = try directories.temporary.newFile(name)
+            let file = try directories.temporary.createFile(name)
             try file.setAttribute(OpenFile.headerAttribute, [UInt8](repeating: 0, count: RecordHeader.length))
         } catch {
             do throws(StorageError) { try directories.temporary.remove(name) } catch {}
             // A directory that a node has used before has already passed this test, and must remain readable on a full
             // disk.
-            if error.code == .full, try isInUse() { return }
+            if error.code == .full, try wasUsedByNode() { return }
             throw error
         }
-        let isExact = !directories.temporary.exists("PROBE-\u{E9}") && !directories.temporary.exists("probe-e\u{301}")
+        let comparesNamesExactly =
+            !directories.temporary.exists("PROBE-\u{E9}") && !directories.temporary.exists("probe-e\u{301}")
         try directories.temporary.remove(name)
-        guard isExact else {
+        guard comparesNamesExactly else {
             throw StorageError(
                 .unsupported,
                 """
@@ -66,14 +68,16 @@ struct FileLoader {
         }
     }
 
-    private mutating func list() throws(StorageError) {
+    private mutating func buildIndexes() throws(StorageError) {
         try list(.value) { index, key throws(StorageError) in _ = index.set(key, .value) }
         // If a key is in both directories, one of its files is removed, but only after the listing has finished.
         var duplicates: [Key] = []
         try list(.tombstone) { index, key throws(StorageError) in
             if index.set(key, .tombstone) == .value { duplicates.append(key) }
         }
-        for key in duplicates { indexes[Int(key.partition(of: partitions).rawValue)].set(key, try keepNewer(of: key)) }
+        for key in duplicates {
+            indexes[Int(key.partition(of: partitions).rawValue)].set(key, try keepNewerRecord(of: key))
+        }
     }
 
     /// Calls the closure with every key in a directory, and the `KeyIndex` of the key's partition.
@@ -86,14 +90,14 @@ struct FileLoader {
             guard let key = try key(of: name, location) else { return ignoredEntries += 1 }
             try visit(&indexes[Int(key.partition(of: partitions).rawValue)], key)
         }
-        ignoredCount += ignoredEntries
+        ignoredEntryCount += ignoredEntries
     }
 
     private mutating func key(of name: String, _ location: KeyIndex.Location) throws(StorageError) -> Key? {
         guard FileName.isHashed(name) else { return FileName.key(of: name) }
-        guard let file = try directories[location].file(name) else { return nil }
+        guard let file = try directories[location].openFile(name) else { return nil }
         guard let bytes = try file.attribute(OpenFile.keyAttribute, limit: Key.maximumLength) else {
-            filesWithoutKey += 1
+            missingKeyAttributeCount += 1
             return nil
         }
         let key = Key(unchecked: bytes)
@@ -104,7 +108,7 @@ struct FileLoader {
     /// crash occurred between renaming a record into one directory and removing its predecessor from the other. The
     /// batch was not acknowledged, so either record is valid, and the newer one is preferred.
     /// - Returns: the location of the record that was kept.
-    private func keepNewer(of key: Key) throws(StorageError) -> KeyIndex.Location {
+    private func keepNewerRecord(of key: Key) throws(StorageError) -> KeyIndex.Location {
         let value = try version(.value, key)
         let tombstone = try version(.tombstone, key)
         let location: KeyIndex.Location = (value ?? .zero) > (tombstone ?? .zero) ? .value : .tombstone
@@ -114,21 +118,22 @@ struct FileLoader {
 
     private func version(_ location: KeyIndex.Location, _ key: Key) throws(StorageError) -> Version? {
         do throws(StorageError) {
-            return try directories.header(location, key)?.version
+            return try directories.readHeader(location, key)?.version
         } catch  where error.code == .damaged {
             return nil
         }
     }
 
+    /// Completes the wipes that a crash interrupted. Each left a marker file in the metadata directory.
     private mutating func finishWipes() throws(StorageError) {
-        var marked: [PartitionID] = []
+        var partitionsToWipe: [PartitionID] = []
         _ = try directories.metadata.forEachFile { name in
             guard name.hasPrefix(FileDirectories.wipeMarkerPrefix),
                 let number = UInt16(name.dropFirst(FileDirectories.wipeMarkerPrefix.count)), Int(number) < partitions
             else { return }
-            marked.append(PartitionID(number))
+            partitionsToWipe.append(PartitionID(number))
         }
-        for partition in marked {
+        for partition in partitionsToWipe {
             let keys = indexes[Int(partition.rawValue)].page(after: nil, prefix: [], limit: .max).keys
             indexes[Int(partition.rawValue)] = KeyIndex()
             try directories.finishWipe(partition, keys)
@@ -146,7 +151,9 @@ extension FileDirectories {
             try tombstones.remove(name)
         }
         var names: [String] = []
-        _ = try metadata.forEachFile { if $0.hasPrefix(FileDirectories.metadataPrefix(partition)) { names.append($0) } }
+        _ = try metadata.forEachFile {
+            if $0.hasPrefix(FileDirectories.metadataFilePrefix(partition)) { names.append($0) }
+        }
         for name in names { try metadata.remove(name) }
         try syncDirectories([values, tombstones, metadata])
         try metadata.remove(FileDirectories.wipeMarkerName(partition))
@@ -158,14 +165,14 @@ extension FileDirectories {
     func syncDirectories(_ directories: [OpenDirectory]) throws(StorageError) {
         for directory in directories {
             let code = directory.sync()
-            guard code == 0 else { throw .poisoning(code, path: directory.path) }
+            guard code == 0 else { throw .syncFailure(code, path: directory.path) }
         }
     }
 }
 
 extension StorageError {
     /// The error for a failed fsync.
-    static func poisoning(_ code: Int32, path: String) -> StorageError {
+    static func syncFailure(_ code: Int32, path: String) -> StorageError {
         let cause = StorageError.system(code, "", path: path).cause
         return StorageError(
             .poisoned,

@@ -10,7 +10,7 @@ import KVProtocols
 enum FileName {
     static let maximumNameLength = 255
     private static let hashPrefix = "%~"
-    private static let digits = Array("0123456789ABCDEF".utf8)
+    private static let hexDigits = Array("0123456789ABCDEF".utf8)
 
     /// The name of the file for `key`, which is a hash if the key is too long.
     static func name(of key: Key) -> String { withName(of: key) { String(cString: $0) } }
@@ -25,7 +25,7 @@ enum FileName {
                 buffer[count] = 0
                 return try body(UnsafeRawPointer(start).assumingMemoryBound(to: CChar.self))
             }
-            return try body(hashPrefix + SHA256.hexadecimal(key.bytes))
+            return try body(hashPrefix + SHA256.hexDigest(key.bytes))
         }
     }
 
@@ -35,19 +35,19 @@ enum FileName {
     /// Decodes a file name into its key. Returns `nil` if the name is not the escaped form of any key.
     static func key(of name: String) -> Key? {
         var bytes: [UInt8] = []
-        var rest = Array(name.utf8)[...]
-        while let byte = rest.popFirst() {
+        var remaining = Array(name.utf8)[...]
+        while let byte = remaining.popFirst() {
             guard byte == UInt8(ascii: "%") else {
                 bytes.append(byte)
                 continue
             }
-            guard let high = rest.popFirst().flatMap(digits.firstIndex(of:)),
-                let low = rest.popFirst().flatMap(digits.firstIndex(of:))
+            guard let high = remaining.popFirst().flatMap(hexDigits.firstIndex(of:)),
+                let low = remaining.popFirst().flatMap(hexDigits.firstIndex(of:))
             else { return nil }
             bytes.append(UInt8(high << 4 | low))
         }
         // Only the canonical name is accepted, because two files could otherwise claim the same key.
-        guard !bytes.isEmpty, bytes.count <= Key.maximumLength, isName(name, of: bytes),
+        guard !bytes.isEmpty, bytes.count <= Key.maximumLength, isCanonicalName(name, of: bytes),
             String(validating: bytes, as: UTF8.self) != nil
         else { return nil }
         return Key(unchecked: bytes)
@@ -59,19 +59,19 @@ enum FileName {
         name[0] == CChar(bitPattern: UInt8(ascii: "%")) && name[1] == CChar(bitPattern: UInt8(ascii: "~"))
     }
 
-    private static func isName(_ name: String, of key: [UInt8]) -> Bool {
+    private static func isCanonicalName(_ name: String, of key: [UInt8]) -> Bool {
         withUnsafeTemporaryAllocation(of: UInt8.self, capacity: maximumNameLength + 1) { buffer in
             guard let count = escape(key, into: buffer) else { return false }
             return buffer[..<count].elementsEqual(name.utf8)
         }
     }
 
-    private static let reserved = Array("lost+found".utf8)
+    private static let reservedName = Array("lost+found".utf8)
 
     /// Writes the escaped key into `name`.
     /// - Returns: the name's length; `nil` if the name would be too long.
     private static func escape(_ key: [UInt8], into name: UnsafeMutableBufferPointer<UInt8>) -> Int? {
-        let isReserved = key.count == reserved.count && key == reserved
+        let isReserved = key.count == reservedName.count && key == reservedName
         var count = 0
         for (position, byte) in key.enumerated() {
             let isSpecial =
@@ -80,8 +80,8 @@ enum FileName {
             guard count + (isSpecial ? 3 : 1) <= maximumNameLength else { return nil }
             if isSpecial {
                 name[count] = UInt8(ascii: "%")
-                name[count + 1] = digit(byte >> 4)
-                name[count + 2] = digit(byte & 15)
+                name[count + 1] = hexDigit(byte >> 4)
+                name[count + 2] = hexDigit(byte & 15)
                 count += 3
             } else {
                 name[count] = byte
@@ -91,7 +91,7 @@ enum FileName {
         return count
     }
 
-    private static func digit(_ value: UInt8) -> UInt8 {
+    private static func hexDigit(_ value: UInt8) -> UInt8 {
         value < 10 ? UInt8(ascii: "0") + value : UInt8(ascii: "A") + value - 10
     }
 }

@@ -19,12 +19,12 @@ struct KeyIndex {
     /// The chunks in ascending order. No chunk is empty.
     private var chunks: [Chunk] = []
     private(set) var count = 0
-    private(set) var tombstones = 0
+    private(set) var tombstoneCount = 0
 
     func location(of key: Key) -> Location? {
         let chunk = chunkIndex(for: key)
         guard chunk < chunks.count else { return nil }
-        let position = chunks[chunk].position(notBelow: key)
+        let position = chunks[chunk].lowerBound(of: key)
         return chunks[chunk].holds(key, at: position) ? chunks[chunk].location(at: position) : nil
     }
 
@@ -34,18 +34,18 @@ struct KeyIndex {
     mutating func set(_ key: Key, _ location: Location) -> Location? {
         if chunks.isEmpty { chunks.append(Chunk()) }
         let chunk = chunkIndex(for: key)
-        let position = chunks[chunk].position(notBelow: key)
+        let position = chunks[chunk].lowerBound(of: key)
         if chunks[chunk].holds(key, at: position) {
-            let before = chunks[chunk].location(at: position)
-            if before != location {
+            let previous = chunks[chunk].location(at: position)
+            if previous != location {
                 chunks[chunk].setLocation(location, at: position)
-                tombstones += location == .tombstone ? 1 : -1
+                tombstoneCount += location == .tombstone ? 1 : -1
             }
-            return before
+            return previous
         }
         chunks[chunk].insert(key, location, at: position)
         count += 1
-        if location == .tombstone { tombstones += 1 }
+        if location == .tombstone { tombstoneCount += 1 }
         if chunks[chunk].count > KeyIndex.maximumChunkKeys {
             chunks.insert(chunks[chunk].splitUpperHalf(), at: chunk + 1)
         }
@@ -57,14 +57,14 @@ struct KeyIndex {
     mutating func remove(_ key: Key) -> Location? {
         let chunk = chunkIndex(for: key)
         guard chunk < chunks.count else { return nil }
-        let position = chunks[chunk].position(notBelow: key)
+        let position = chunks[chunk].lowerBound(of: key)
         guard chunks[chunk].holds(key, at: position) else { return nil }
-        let before = chunks[chunk].location(at: position)
+        let previous = chunks[chunk].location(at: position)
         chunks[chunk].remove(at: position)
         count -= 1
-        if before == .tombstone { tombstones -= 1 }
+        if previous == .tombstone { tombstoneCount -= 1 }
         if chunks[chunk].count == 0 { chunks.remove(at: chunk) }
-        return before
+        return previous
     }
 
     /// Returns up to `limit` keys that start with `prefix` and sort after `after`. `isLast` is `true` if there are no
@@ -73,7 +73,7 @@ struct KeyIndex {
         let start = after.map { max($0, Key(unchecked: prefix)) } ?? Key(unchecked: prefix)
         var chunk = chunkIndex(for: start)
         guard chunk < chunks.count else { return ([], true) }
-        var position = chunks[chunk].position(notBelow: start)
+        var position = chunks[chunk].lowerBound(of: start)
         var keys: [Key] = []
         while chunk < chunks.count {
             while position < chunks[chunk].count {
@@ -97,8 +97,8 @@ struct KeyIndex {
         let step = max(1, chunks.count / limit)
         return stride(from: 0, to: chunks.count, by: step).flatMap { index in
             let chunk = chunks[index]
-            let picks = min(chunk.count, max(1, limit / chunks.count))
-            let positions = (0..<picks).map { (2 * $0 + 1) * chunk.count / (2 * picks) }
+            let sampleCount = min(chunk.count, max(1, limit / chunks.count))
+            let positions = (0..<sampleCount).map { (2 * $0 + 1) * chunk.count / (2 * sampleCount) }
             return positions.map { (key: chunk.key(at: $0), location: chunk.location(at: $0)) }
         }
     }
@@ -142,9 +142,9 @@ private struct Chunk {
         guard position < count else { return 1 }
         let range = range(position)
         let order = bytes.withUnsafeBytes { stored in
-            key.bytes.withUnsafeBytes { wanted in
-                guard let left = stored.baseAddress, let right = wanted.baseAddress else { return 0 }
-                return Int(memcmp(left + range.lowerBound, right, min(range.count, wanted.count)))
+            key.bytes.withUnsafeBytes { other in
+                guard let left = stored.baseAddress, let right = other.baseAddress else { return 0 }
+                return Int(memcmp(left + range.lowerBound, right, min(range.count, other.count)))
             }
         }
         return order != 0 ? order : range.count - key.bytes.count
@@ -154,7 +154,7 @@ private struct Chunk {
         position < count && compare(position, with: key) == 0
     }
 
-    func position(notBelow key: Key) -> Int {
+    func lowerBound(of key: Key) -> Int {
         var low = 0
         var high = count
         while low < high {

@@ -30,14 +30,14 @@ final class OpenDirectory: Sendable {
 
     /// Opens a file for reading; `nil` if it does not exist.
     /// - Throws: `.damaged` if the name refers to something other than a file.
-    func file(_ name: UnsafePointer<CChar>) throws(StorageError) -> OpenFile? {
+    func openFile(_ name: UnsafePointer<CChar>) throws(StorageError) -> OpenFile? {
         // O_NONBLOCK: opening a named pipe must not wait.
         let flags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC
         // O_NOATIME: otherwise the first read after a write updates the access time, which waits for a commit of the
         // file system's journal.
         var file = openat(descriptor, name, flags | Int32(KV_O_NOATIME))
         if file < 0, errno == EPERM { file = openat(descriptor, name, flags) }
-        if file >= 0 { return OpenFile(descriptor: file, path: path) }
+        if file >= 0 { return OpenFile(descriptor: file, directoryPath: path) }
         let code = errno
         if code == ENOENT { return nil }
         if code == ELOOP {
@@ -49,12 +49,12 @@ final class OpenDirectory: Sendable {
     }
 
     /// Creates a file with mode 0600 for writing. It must not exist yet.
-    func newFile(_ name: UnsafePointer<CChar>) throws(StorageError) -> OpenFile {
+    func createFile(_ name: UnsafePointer<CChar>) throws(StorageError) -> OpenFile {
         let file = openat(descriptor, name, O_RDWR | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0o600)
         guard file >= 0 else {
             throw .system(errno, "cannot create a file", path: "\(path)/\(String(cString: name))")
         }
-        return OpenFile(descriptor: file, path: path)
+        return OpenFile(descriptor: file, directoryPath: path)
     }
 
     /// Opens a file to overwrite it. If the file is missing or has a second hard link, creates a new file instead.
@@ -65,13 +65,13 @@ final class OpenDirectory: Sendable {
             var status = stat()
             if fstat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_nlink == 1 {
                 length = Int(status.st_size)
-                return OpenFile(descriptor: file, path: path)
+                return OpenFile(descriptor: file, directoryPath: path)
             }
             close(file)
         }
         length = 0
         try remove(name)
-        return try newFile(name)
+        return try createFile(name)
     }
 
     /// Whether the file can be reused for another record: it has no second hard link, still has its original owner and
@@ -134,7 +134,7 @@ final class OpenDirectory: Sendable {
     /// disk errors since this directory was opened or since the last call.
     /// - Returns: the error number; 0 for success; `nil` if the system has no call that reports errors reliably.
     func syncFileSystem() -> Int32? {
-        guard OpenDirectory.syncReportsErrors else { return nil }
+        guard OpenDirectory.syncfsReportsErrors else { return nil }
         while syncfs(descriptor) != 0 {
             if errno != EINTR { return errno }
         }
@@ -142,7 +142,7 @@ final class OpenDirectory: Sendable {
     }
 
     /// Whether syncfs(2) reports errors of individual files, which Linux before 5.8 doesn't.
-    private static let syncReportsErrors: Bool = {
+    private static let syncfsReportsErrors: Bool = {
         var system = utsname()
         guard uname(&system) == 0 else { return false }
         let release = withUnsafeBytes(of: &system.release) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
@@ -151,7 +151,7 @@ final class OpenDirectory: Sendable {
     }()
 
     /// The space that a file takes on the disk; 0 when it is missing.
-    func size(of name: String) -> UInt64 {
+    func diskUsage(of name: String) -> UInt64 {
         var status = stat()
         return fstatat(descriptor, name, &status, AT_SYMLINK_NOFOLLOW) == 0 ? UInt64(status.st_blocks) * 512 : 0
     }
@@ -180,35 +180,35 @@ final class OpenDirectory: Sendable {
     func forEachFile(_ body: (String) throws(StorageError) -> Void) throws(StorageError) -> Int {
         // The listing needs a newly opened descriptor, because reading a directory moves the offset, which descriptors
         // from `dup` share.
-        let own = openat(descriptor, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard own >= 0 else { throw .system(errno, "cannot list the directory", path: path) }
-        guard let stream = fdopendir(own) else {
+        let listingDescriptor = openat(descriptor, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard listingDescriptor >= 0 else { throw .system(errno, "cannot list the directory", path: path) }
+        guard let stream = fdopendir(listingDescriptor) else {
             let code = errno
-            close(own)
+            close(listingDescriptor)
             throw .system(code, "cannot list the directory", path: path)
         }
         defer { closedir(stream) }
-        var others = 0
+        var otherEntryCount = 0
         while true {
             errno = 0
             guard let entry = readdir(stream) else {
                 if errno != 0 { throw .system(errno, "cannot list the directory", path: path) }
-                return others
+                return otherEntryCount
             }
             let isFile = entry.pointee.d_type == DT_REG || entry.pointee.d_type == DT_UNKNOWN
             let name = withUnsafeBytes(of: &entry.pointee.d_name) { bytes in
                 String(validating: bytes.prefix { $0 != 0 }, as: UTF8.self)
             }
             if name == "." || name == ".." { continue }
-            guard isFile, let name, entry.pointee.d_type == DT_REG || isRegular(name) else {
-                if name?.utf8.first != UInt8(ascii: ".") { others += 1 }
+            guard isFile, let name, entry.pointee.d_type == DT_REG || isRegularFile(name) else {
+                if name?.utf8.first != UInt8(ascii: ".") { otherEntryCount += 1 }
                 continue
             }
             try body(name)
         }
     }
 
-    private func isRegular(_ name: String) -> Bool {
+    private func isRegularFile(_ name: String) -> Bool {
         var status = stat()
         return fstatat(descriptor, name, &status, AT_SYMLINK_NOFOLLOW) == 0 && status.st_mode & S_IFMT == S_IFREG
     }

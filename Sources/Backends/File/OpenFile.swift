@@ -11,11 +11,11 @@ struct OpenFile: ~Copyable {
 
     private let descriptor: Int32
     /// The path of the file's directory, for errors. Callers that know the file's name append it.
-    let path: String
+    let directoryPath: String
 
-    init(descriptor: Int32, path: String) {
+    init(descriptor: Int32, directoryPath: String) {
         self.descriptor = descriptor
-        self.path = path
+        self.directoryPath = directoryPath
     }
 
     deinit { close(descriptor) }
@@ -24,9 +24,9 @@ struct OpenFile: ~Copyable {
     /// - Throws: `.damaged` if this is not a regular file.
     func length() throws(StorageError) -> Int {
         var status = stat()
-        guard fstat(descriptor, &status) == 0 else { throw .system(errno, "cannot read a file", path: path) }
+        guard fstat(descriptor, &status) == 0 else { throw .system(errno, "cannot read a file", path: directoryPath) }
         guard status.st_mode & S_IFMT == S_IFREG else {
-            throw StorageError(.damaged, "the path is not a regular file; remove it", path: path)
+            throw StorageError(.damaged, "the path is not a regular file; remove it", path: directoryPath)
         }
         return Int(status.st_size)
     }
@@ -48,7 +48,7 @@ struct OpenFile: ~Copyable {
                 filled = fill(UnsafeMutableRawBufferPointer(buffer), count, &code)
             }
         }
-        guard code == 0 else { throw .system(code, "cannot read a file", path: path) }
+        guard code == 0 else { throw .system(code, "cannot read a file", path: directoryPath) }
         return bytes.count == count ? bytes : nil
     }
 
@@ -61,11 +61,11 @@ struct OpenFile: ~Copyable {
         var filled = 0
         // Call `read` even if `count` is zero, to detect that the file of an empty value has grown.
         while filled < max(count, 1) {
-            let got = Self.read(descriptor, UnsafeMutableRawBufferPointer(rebasing: buffer[filled...]))
-            if got < 0, errno == EINTR { continue }
-            if got < 0 { code = errno }
-            guard got > 0 else { break }
-            filled += got
+            let bytesRead = Self.read(descriptor, UnsafeMutableRawBufferPointer(rebasing: buffer[filled...]))
+            if bytesRead < 0, errno == EINTR { continue }
+            if bytesRead < 0 { code = errno }
+            guard bytesRead > 0 else { break }
+            filled += bytesRead
         }
         return filled
     }
@@ -78,17 +78,19 @@ struct OpenFile: ~Copyable {
     func write(_ bytes: [UInt8]) throws(StorageError) {
         var written = 0
         while written < bytes.count {
-            let got = bytes.withUnsafeBytes { Self.write(descriptor, UnsafeRawBufferPointer(rebasing: $0[written...])) }
-            if got < 0, errno == EINTR { continue }
-            guard got >= 0 else { throw .system(errno, "cannot write a file", path: path) }
-            written += got
+            let bytesWritten = bytes.withUnsafeBytes {
+                Self.write(descriptor, UnsafeRawBufferPointer(rebasing: $0[written...]))
+            }
+            if bytesWritten < 0, errno == EINTR { continue }
+            guard bytesWritten >= 0 else { throw .system(errno, "cannot write a file", path: directoryPath) }
+            written += bytesWritten
         }
     }
 
     /// Truncates the file to `length` bytes.
     func truncate(at length: Int) throws(StorageError) {
         while ftruncate(descriptor, off_t(length)) != 0 {
-            guard errno == EINTR else { throw .system(errno, "cannot truncate a file", path: path) }
+            guard errno == EINTR else { throw .system(errno, "cannot truncate a file", path: directoryPath) }
         }
     }
 
@@ -100,12 +102,12 @@ struct OpenFile: ~Copyable {
     func attribute(_ name: String, limit: Int) throws(StorageError) -> [UInt8]? {
         var code: Int32 = 0
         let bytes = [UInt8](unsafeUninitializedCapacity: limit) { buffer, filled in
-            let got = fgetxattr(descriptor, name, buffer.baseAddress, limit)
-            if got >= 0 { filled = got } else { code = errno }
+            let size = fgetxattr(descriptor, name, buffer.baseAddress, limit)
+            if size >= 0 { filled = size } else { code = errno }
         }
         if code == 0 { return bytes }
         if OpenFile.isMissingAttribute(code) { return nil }
-        throw .system(code, "cannot read an extended attribute", path: path)
+        throw .system(code, "cannot read an extended attribute", path: directoryPath)
     }
 
     /// The record's header; `nil` if it is missing or malformed.
@@ -113,10 +115,10 @@ struct OpenFile: ~Copyable {
         try withUnsafeTemporaryAllocation(
             byteCount: RecordHeader.length, alignment: 8
         ) { buffer throws(StorageError) in
-            let got = fgetxattr(descriptor, OpenFile.headerAttribute, buffer.baseAddress, buffer.count)
-            if got == buffer.count { return RecordHeader(UnsafeRawBufferPointer(buffer)) }
-            if got >= 0 || OpenFile.isMissingAttribute(errno) { return nil }
-            throw .system(errno, "cannot read an extended attribute", path: path)
+            let size = fgetxattr(descriptor, OpenFile.headerAttribute, buffer.baseAddress, buffer.count)
+            if size == buffer.count { return RecordHeader(UnsafeRawBufferPointer(buffer)) }
+            if size >= 0 || OpenFile.isMissingAttribute(errno) { return nil }
+            throw .system(errno, "cannot read an extended attribute", path: directoryPath)
         }
     }
 
@@ -132,13 +134,13 @@ struct OpenFile: ~Copyable {
         ) { buffer throws(StorageError) in
             header.write(to: buffer)
             let result = fsetxattr(descriptor, OpenFile.headerAttribute, buffer.baseAddress, buffer.count, 0)
-            guard result == 0 else { throw .system(errno, "cannot write an extended attribute", path: path) }
+            guard result == 0 else { throw .system(errno, "cannot write an extended attribute", path: directoryPath) }
         }
     }
 
     func setAttribute(_ name: String, _ bytes: [UInt8]) throws(StorageError) {
         let result = fsetxattr(descriptor, name, bytes, bytes.count, 0)
-        guard result == 0 else { throw .system(errno, "cannot write an extended attribute", path: path) }
+        guard result == 0 else { throw .system(errno, "cannot write an extended attribute", path: directoryPath) }
     }
 
     /// Starts writeback without waiting for it. If many files are to be synced, the first `sync` then commits the file

@@ -4,44 +4,44 @@
 /// and freeing another (docs/maintainers/internals.md).
 struct SpareFiles {
     /// The maximum number of spare files.
-    static let limit = 16_384
+    static let maximumCount = 16_384
     /// The maximum disk usage of a spare file, in bytes. Larger files are removed, so that all spare files together
     /// take at most 128 MiB.
     static let maximumFileBytes = 8_192
 
     private var names: [String] = []
     /// The number of names at the front of `names` that `take` has already returned.
-    private var taken = 0
+    private var takenCount = 0
 
-    var count: Int { names.count - taken }
+    var count: Int { names.count - takenCount }
 
     /// Takes the oldest spare file, because other processes may still be reading newer ones.
     mutating func take() -> String? {
-        guard taken < names.count else { return nil }
-        defer { taken += 1 }
-        return names[taken]
+        guard takenCount < names.count else { return nil }
+        defer { takenCount += 1 }
+        return names[takenCount]
     }
 
-    mutating func add(_ more: [String]) {
-        names.removeFirst(taken)
-        taken = 0
-        names += more
+    mutating func add(_ newNames: [String]) {
+        names.removeFirst(takenCount)
+        takenCount = 0
+        names += newNames
     }
 
     mutating func removeAll() -> [String] {
         defer { self = SpareFiles() }
-        return Array(names[taken...])
+        return Array(names[takenCount...])
     }
 }
 
 /// The state that one batch passes to the next; batches never overlap.
 struct FileWriterState {
     /// The number of the temporary file that was created last.
-    private var number: UInt64 = 0
+    private var lastFileNumber: UInt64 = 0
     var spares = SpareFiles()
 
-    mutating func newName() -> String {
-        number += 1
-        return String(number, radix: 16)
+    mutating func nextTemporaryName() -> String {
+        lastFileNumber += 1
+        return String(lastFileNumber, radix: 16)
     }
 }

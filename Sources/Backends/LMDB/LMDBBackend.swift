@@ -22,16 +22,16 @@ public final class LMDBBackend: StorageBackend {
     private static let fileNames: Set = ["data.mdb", "lock.mdb"]
 
     private static let mapOption = OptionDeclaration(
-        "map_bytes", .integer(Int64(smallestMap)...1 << 46), default: .integer(1 << 30),
+        "map_bytes", .integer(Int64(minimumMapBytes)...1 << 46), default: .integer(1 << 30),
         summary: "the initial size of the memory map, which grows as needed")
 
     /// Batches are atomic, reads take microseconds, and scans cost O(limit).
     public let capabilities = BackendCapabilities(
         atomicBatches: true, durable: true, orderedScan: true)
 
-    private static let smallestMap = 64 << 10
+    private static let minimumMapBytes = 64 << 10
     /// A page of a scan ends after this many bytes of values, so that read transactions stay short.
-    private static let pageBytes = 16 << 20
+    private static let maximumScanPageBytes = 16 << 20
 
     private let partitions: Int
     private let environment: LMDBEnvironment
@@ -49,12 +49,12 @@ public final class LMDBBackend: StorageBackend {
 
     /// See `StorageBackend.read`. O(log n), without disk I/O if the record is in the page cache.
     public func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
-        try find(partition, key) { LMDBLayout.record($1, of: $0) }
+        try find(partition, key) { LMDBLayout.decodeRecord($1, of: $0) }
     }
 
     /// See `StorageBackend.version`. O(log n), reads 38 bytes of the record.
     public func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
-        try find(partition, key, needing: RecordHeader.length) { LMDBLayout.header($1)?.version }
+        try find(partition, key, needing: RecordHeader.length) { LMDBLayout.decodeHeader($1)?.version }
     }
 
     /// Looks up a record, and returns the result of `body` for its LMDB key and value; `nil` if there is no such
@@ -69,15 +69,15 @@ public final class LMDBBackend: StorageBackend {
             try environment.read { _ throws(LMDBError) in }
             return nil
         }
-        let found = try LMDBLayout.withKey(partition, key.bytes) { wanted throws(StorageError) in
-            try environment.value(of: wanted, needing: bytes, body)
+        let found = try LMDBLayout.withKey(partition, key.bytes) { lmdbKey throws(StorageError) in
+            try environment.value(of: lmdbKey, needing: bytes, body)
         }
         guard let found else { return nil }
-        guard let result = found else { throw corruption(partition) }
+        guard let result = found else { throw corruptionError(partition) }
         return result
     }
 
-    private func corruption(_ partition: PartitionID) -> StorageError {
+    private func corruptionError(_ partition: PartitionID) -> StorageError {
         StorageError(
             .damaged, "a record of partition \(partition) fails verification; it must be repaired from another replica",
             path: environment.path)
@@ -86,38 +86,38 @@ public final class LMDBBackend: StorageBackend {
     /// See `StorageBackend.scan`. O(log n + limit).
     public func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
         guard Int(request.partition.rawValue) < partitions else { return ScanPage(entries: [], isLast: true) }
-        return try environment.read { transaction throws(LMDBError) in try page(request, transaction) }
+        return try environment.read { transaction throws(LMDBError) in try scanPage(request, transaction) }
     }
 
-    private func page(_ request: ScanRequest, _ transaction: OpaquePointer) throws(LMDBError) -> ScanPage {
+    private func scanPage(_ request: ScanRequest, _ transaction: OpaquePointer) throws(LMDBError) -> ScanPage {
         let cursor = try LMDBCursor(transaction, environment.database)
         defer { cursor.close() }
         // No record sorts below this key. In partition 0, the lower keys hold the metadata.
         let lowest = max(Key(unchecked: request.prefix), Key(unchecked: LMDBLayout.lowestKey))
         let start = request.after.map { max($0, lowest) } ?? lowest
         var found = try LMDBLayout.withKey(request.partition, start.bytes) { key throws(LMDBError) in
-            try cursor.seek(notBelow: &key)
+            try cursor.seek(atOrAfter: &key)
         }
         var entries: [ScanPage.Entry] = []
         var bytes = 0
-        while let (stored, value) = found, LMDBLayout.isKey(stored, of: request.partition) {
-            let key = LMDBLayout.key(stored)
+        while let (lmdbKey, value) = found, LMDBLayout.isKey(lmdbKey, of: request.partition) {
+            let key = LMDBLayout.decodeKey(lmdbKey)
             // A start key that was truncated to the maximum key length may sort below the first requested key.
             guard key.hasPrefix(request.prefix) else { break }
             if let after = request.after, key <= after {
                 found = try cursor.next()
                 continue
             }
-            guard entries.count < max(request.limit, 1), bytes < LMDBBackend.pageBytes else {
+            guard entries.count < max(request.limit, 1), bytes < LMDBBackend.maximumScanPageBytes else {
                 return ScanPage(entries: entries, isLast: false)
             }
             let record: Record? =
                 if !LMDBGuard.canRead(value, atMost: request.values ? .max : RecordHeader.length) {
                     nil
                 } else if request.values {
-                    LMDBLayout.record(value, of: stored)
+                    LMDBLayout.decodeRecord(value, of: lmdbKey)
                 } else {
-                    LMDBLayout.header(value)?.record(value: [])
+                    LMDBLayout.decodeHeader(value)?.record(value: [])
                 }
             bytes += request.values ? value.mv_size : 0
             entries.append(ScanPage.Entry(key: key, record: record))
@@ -139,8 +139,8 @@ public final class LMDBBackend: StorageBackend {
     /// See `StorageBackend.metadata`. O(log n).
     public func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]? {
         let key = LMDBLayout.metadataKey(scope, name)
-        let found = try key.withValue { wanted throws(StorageError) in
-            try environment.value(of: wanted) { LMDBLayout.metadata($1, key: key) }
+        let found = try key.withMDBValue { lmdbKey throws(StorageError) in
+            try environment.value(of: lmdbKey) { LMDBLayout.decodeMetadata($1, key: key) }
         }
         guard let found else { return nil }
         guard let bytes = found else {

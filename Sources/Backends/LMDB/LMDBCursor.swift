@@ -16,7 +16,7 @@ struct LMDBCursor {
     func close() { mdb_cursor_close(handle) }
 
     /// Moves to the first entry whose key is greater than or equal to `key`.
-    func seek(notBelow key: inout MDB_val) throws(LMDBError) -> (key: MDB_val, value: MDB_val)? {
+    func seek(atOrAfter key: inout MDB_val) throws(LMDBError) -> (key: MDB_val, value: MDB_val)? {
         try get(&key, MDB_SET_RANGE)
     }
 
@@ -35,7 +35,7 @@ struct LMDBCursor {
         _ key: inout MDB_val, _ operation: MDB_cursor_op
     ) throws(LMDBError) -> (key: MDB_val, value: MDB_val)? {
         var value = MDB_val()
-        let code = kv_guarded_cursor_get(LMDBGuard.key, handle, &key, &value, operation)
+        let code = kv_guarded_cursor_get(LMDBGuard.readKey, handle, &key, &value, operation)
         if code == MDB_NOTFOUND { return nil }
         try LMDBError.check(code)
         return (key, value)

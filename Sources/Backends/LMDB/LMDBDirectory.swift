@@ -12,7 +12,7 @@ struct LMDBDirectory: Sendable {
         var inode: UInt64
     }
 
-    private static let open = Mutex<Set<Identity>>([])
+    private static let registered = Mutex<Set<Identity>>([])
     private let identity: Identity
 
     /// Registers the directory.
@@ -24,11 +24,11 @@ struct LMDBDirectory: Sendable {
         }
         let identity = Identity(device: UInt64(status.st_dev), inode: UInt64(status.st_ino))
         let readerTableIdentity = LMDBDirectory.readerTableIdentity(in: path)
-        let isFree = LMDBDirectory.open.withLock { open in
-            if let readerTableIdentity, open.contains(readerTableIdentity) { return false }
-            return open.insert(identity).inserted
+        let didRegister = LMDBDirectory.registered.withLock { registered in
+            if let readerTableIdentity, registered.contains(readerTableIdentity) { return false }
+            return registered.insert(identity).inserted
         }
-        guard isFree else {
+        guard didRegister else {
             throw StorageError(
                 .inUse,
                 """
@@ -62,13 +62,13 @@ struct LMDBDirectory: Sendable {
     /// registered, so the directory can be opened again only after its files have been moved away.
     func abandon(_ path: String) {
         if let readerTableIdentity = LMDBDirectory.readerTableIdentity(in: path) {
-            LMDBDirectory.open.withLock { _ = $0.insert(readerTableIdentity) }
+            LMDBDirectory.registered.withLock { _ = $0.insert(readerTableIdentity) }
         }
-        release()
+        unregister()
     }
 
-    func release() {
-        LMDBDirectory.open.withLock { _ = $0.remove(identity) }
+    func unregister() {
+        LMDBDirectory.registered.withLock { _ = $0.remove(identity) }
     }
 }
 #endif

@@ -5,7 +5,7 @@ import KVProtocols
 import Glibc
 
 extension LMDBEnvironment {
-    private static let newFileName = ".backend-new.mdb"
+    private static let temporaryFileName = ".backend-new.mdb"
 
     /// Creates `data.mdb` with its two meta pages. The file has a temporary name until it is complete and durable. LMDB
     /// itself would write the pages in place, and could never open the file again if a power failure or a full disk
@@ -20,7 +20,7 @@ extension LMDBEnvironment {
             return
         }
         guard errno == ENOENT else { throw LMDBError(code: errno) }
-        let file = "\(path)/\(newFileName)"
+        let file = "\(path)/\(temporaryFileName)"
         guard unlink(file) == 0 || errno == ENOENT else { throw LMDBError(code: errno) }
         do throws(LMDBError) {
             try create(file, mapSize: mapSize)
@@ -38,7 +38,7 @@ extension LMDBEnvironment {
     /// Allocates disk space for the reader table. LMDB maps the file, so each page would otherwise be allocated only
     /// when it is first modified. On a full disk, that would crash the process (SIGBUS).
     /// - Throws: `ENOSPC`.
-    static func prepareReaderTable(_ path: String) throws(LMDBError) {
+    static func preallocateReaderTable(_ path: String) throws(LMDBError) {
         let descriptor = open("\(path)/lock.mdb", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw LMDBError(code: errno) }
         defer { close(descriptor) }

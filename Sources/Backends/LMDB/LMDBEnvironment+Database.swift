@@ -24,7 +24,7 @@ extension LMDBEnvironment {
     }
 
     /// The size to which a map of `size` bytes grows.
-    static func grownMapSize(_ size: Int) -> Int { size + min(size, largestMapStep) }
+    static func grownMapSize(_ size: Int) -> Int { size + min(size, maximumMapGrowthBytes) }
 
     private static func attemptToOpen(_ environment: OpaquePointer) throws(LMDBError) -> MDB_dbi {
         if let database = try openIfCurrentFormat(environment) { return database }
@@ -34,7 +34,7 @@ extension LMDBEnvironment {
         var database: MDB_dbi = 0
         do throws(LMDBError) {
             try LMDBError.check(mdb_dbi_open(transaction, nil, 0, &database))
-            try moveMetadata(transaction, to: database)
+            try migrateLegacyMetadata(transaction, to: database)
         } catch {
             mdb_txn_abort(transaction)
             throw error
@@ -59,35 +59,35 @@ extension LMDBEnvironment {
         guard mdb_txn_id(transaction) == information.me_last_txnid else { throw .staleReaderTable }
         var database: MDB_dbi = 0
         try LMDBError.check(mdb_dbi_open(transaction, nil, 0, &database))
-        let code = Array(legacyMetadataName.utf8).withValue { key in
+        let code = Array(legacyMetadataName.utf8).withMDBValue { key in
             var value = MDB_val()
-            return kv_guarded_get(LMDBGuard.key, transaction, database, &key, &value, 0)
+            return kv_guarded_get(LMDBGuard.readKey, transaction, database, &key, &value, 0)
         }
         if code == MDB_SUCCESS { return nil }
         guard code == MDB_NOTFOUND || code == kv_unreadable else { throw LMDBError(code: code) }
         return database
     }
 
-    private static func moveMetadata(_ transaction: OpaquePointer, to database: MDB_dbi) throws(LMDBError) {
-        var old: MDB_dbi = 0
-        let code = mdb_dbi_open(transaction, legacyMetadataName, 0, &old)
+    private static func migrateLegacyMetadata(_ transaction: OpaquePointer, to database: MDB_dbi) throws(LMDBError) {
+        var legacyDatabase: MDB_dbi = 0
+        let code = mdb_dbi_open(transaction, legacyMetadataName, 0, &legacyDatabase)
         if code == MDB_NOTFOUND { return }
         try LMDBError.check(code)
         // The entries are copied before anything is written, because a write may reuse the page that LMDB's pointers
         // refer to.
         var entries: [(key: [UInt8], value: [UInt8])] = []
-        let cursor = try LMDBCursor(transaction, old)
-        var found = try [0 as UInt8].withValue { key throws(LMDBError) in try cursor.seek(notBelow: &key) }
+        let cursor = try LMDBCursor(transaction, legacyDatabase)
+        var found = try [0 as UInt8].withMDBValue { key throws(LMDBError) in try cursor.seek(atOrAfter: &key) }
         while let (key, value) = found {
             entries.append((LMDBLayout.metadataKeyPrefix + Array(key.bytes), Array(value.bytes)))
             found = try cursor.next()
         }
         cursor.close()
         for (key, value) in entries {
-            let code = key.withValue { key in value.withValue { mdb_put(transaction, database, &key, &$0, 0) } }
+            let code = key.withMDBValue { key in value.withMDBValue { mdb_put(transaction, database, &key, &$0, 0) } }
             try LMDBError.check(code)
         }
-        try LMDBError.check(mdb_drop(transaction, old, 1))
+        try LMDBError.check(mdb_drop(transaction, legacyDatabase, 1))
     }
 }
 #endif

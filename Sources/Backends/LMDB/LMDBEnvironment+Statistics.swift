@@ -6,7 +6,7 @@ import Glibc
 
 extension LMDBEnvironment {
     /// The database in which LMDB lists free pages.
-    private static let freeList: MDB_dbi = 0
+    private static let freeListDatabase: MDB_dbi = 0
     /// The number of meta pages at the beginning of the file.
     private static let metaPageCount = 2
     /// The amount of free space, in bytes, that another program's reader must keep from being reused before the
@@ -20,45 +20,47 @@ extension LMDBEnvironment {
     }
 
     private func statistics(_ transaction: OpaquePointer) throws(LMDBError) -> BackendStatistics {
-        var tree = MDB_stat()
-        var list = MDB_stat()
+        var treeStatistics = MDB_stat()
+        var freeListStatistics = MDB_stat()
         var information = MDB_envinfo()
         var file: mdb_filehandle_t = -1
-        try LMDBError.check(mdb_stat(transaction, database, &tree))
-        try LMDBError.check(mdb_stat(transaction, LMDBEnvironment.freeList, &list))
+        try LMDBError.check(mdb_stat(transaction, database, &treeStatistics))
+        try LMDBError.check(mdb_stat(transaction, LMDBEnvironment.freeListDatabase, &freeListStatistics))
         try LMDBError.check(mdb_env_info(mdb_txn_env(transaction), &information))
         try LMDBError.check(mdb_env_get_fd(mdb_txn_env(transaction), &file))
         var status = stat()
         var disk = statvfs()
         guard fstat(file, &status) == 0, fstatvfs(file, &disk) == 0 else { throw LMDBError(code: errno) }
-        try LMDBEnvironment.requireFile(of: mdb_txn_env(transaction))
+        try LMDBEnvironment.requireFileExists(of: mdb_txn_env(transaction))
         let pages = try information.pageCount()
-        guard tree.isPlausible, list.isPlausible else { throw .inconsistentPages }
-        let free = max(0, pages - LMDBEnvironment.metaPageCount - tree.pages - list.pages) * Int(tree.ms_psize)
-        let pinnedSpace = try self.pinnedSpace(transaction, of: free)
+        guard treeStatistics.isPlausible, freeListStatistics.isPlausible else { throw .inconsistentPages }
+        let freeBytes =
+            max(0, pages - LMDBEnvironment.metaPageCount - treeStatistics.pages - freeListStatistics.pages)
+            * Int(treeStatistics.ms_psize)
+        let pinnedSpace = try self.pinnedSpace(transaction, of: freeBytes)
         var statistics = BackendStatistics(
-            keys: UInt64(max(0, tree.ms_entries - (try metadataCount(transaction)))),
+            keys: UInt64(max(0, treeStatistics.ms_entries - (try metadataCount(transaction)))),
             bytesOnDisk: UInt64(status.st_blocks) * 512,
             bytesFree: FreeBytes.of(blocks: disk.f_blocks, available: disk.f_bavail, blockSize: disk.f_frsize),
             details: [
                 ("map_bytes", UInt64(information.me_mapsize)),
                 ("pages", UInt64(pages)),
-                ("tree_depth", UInt64(tree.ms_depth)),
+                ("tree_depth", UInt64(treeStatistics.ms_depth)),
                 ("transactions", UInt64(truncatingIfNeeded: information.me_last_txnid)),
-            ], bytesReusable: UInt64(free - pinnedSpace.bytes), notice: pinnedSpace.notice)
+            ], bytesReusable: UInt64(freeBytes - pinnedSpace.bytes), notice: pinnedSpace.notice)
         statistics.isKeyCountExact = true
         return statistics
     }
 
     /// Returns the number of free bytes that another program's reader prevents from being reused, and a notice for the
     /// operator. The notice is empty below `noticeThresholdBytes`.
-    private func pinnedSpace(_ transaction: OpaquePointer, of free: Int) throws(LMDBError) -> (
+    private func pinnedSpace(_ transaction: OpaquePointer, of freeBytes: Int) throws(LMDBError) -> (
         bytes: Int, notice: String
     ) {
-        guard free >= LMDBEnvironment.noticeThresholdBytes,
-            let reader = LMDBForeignReader.oldest(in: mdb_txn_env(transaction))
+        guard freeBytes >= LMDBEnvironment.noticeThresholdBytes,
+            let reader = LMDBExternalReader.oldest(in: mdb_txn_env(transaction))
         else { return (0, "") }
-        let bytes = min(try bytesFreed(since: reader.commit, transaction), free)
+        let bytes = min(try bytesFreed(since: reader.commit, transaction), freeBytes)
         guard bytes >= LMDBEnvironment.noticeThresholdBytes else { return (bytes, "") }
         return (
             bytes,
@@ -73,27 +75,27 @@ extension LMDBEnvironment {
     /// that commit. The free list has an entry for each commit that freed pages, with the number of pages followed by
     /// their page numbers.
     private func bytesFreed(since commit: Int, _ transaction: OpaquePointer) throws(LMDBError) -> Int {
-        let cursor = try LMDBCursor(transaction, LMDBEnvironment.freeList)
+        let cursor = try LMDBCursor(transaction, LMDBEnvironment.freeListDatabase)
         defer { cursor.close() }
-        var tree = MDB_stat()
-        try LMDBError.check(mdb_stat(transaction, LMDBEnvironment.freeList, &tree))
+        var treeStatistics = MDB_stat()
+        try LMDBError.check(mdb_stat(transaction, LMDBEnvironment.freeListDatabase, &treeStatistics))
         var pages = 0
-        var found = try withUnsafeBytes(of: commit, Array.init).withValue { key throws(LMDBError) in
-            try cursor.seek(notBelow: &key)
+        var found = try withUnsafeBytes(of: commit, Array.init).withMDBValue { key throws(LMDBError) in
+            try cursor.seek(atOrAfter: &key)
         }
         while let (_, value) = found, value.mv_size >= MemoryLayout<Int>.size {
             pages += value.bytes.loadUnaligned(as: Int.self)
             found = try cursor.next()
         }
-        return pages * Int(tree.ms_psize)
+        return pages * Int(treeStatistics.ms_psize)
     }
 
     private func metadataCount(_ transaction: OpaquePointer) throws(LMDBError) -> Int {
         let cursor = try LMDBCursor(transaction, database)
         defer { cursor.close() }
         var count = 0
-        var found = try LMDBLayout.metadataKeyPrefix.withValue { key throws(LMDBError) in
-            try cursor.seek(notBelow: &key)
+        var found = try LMDBLayout.metadataKeyPrefix.withMDBValue { key throws(LMDBError) in
+            try cursor.seek(atOrAfter: &key)
         }
         while let (key, _) = found, key.bytes.starts(with: LMDBLayout.metadataKeyPrefix) {
             count += 1

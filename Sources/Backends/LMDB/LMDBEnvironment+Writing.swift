@@ -10,12 +10,12 @@ extension LMDBEnvironment {
     /// - Throws: `.full` if the disk is full, `.poisoned` after a failed commit, and otherwise the error that `body`
     ///   got from LMDB.
     func write(_ body: (OpaquePointer) throws(LMDBError) -> Void) throws(StorageError) {
-        try writer.withLock { _ throws(StorageError) in
-            guard !isFrozen else { throw frozen }
-            while try !attempt(body, in: usableHandle()) { try grow() }
+        try writeLock.withLock { _ throws(StorageError) in
+            guard !areWritesDisabled else { throw writesDisabledError }
+            while try !attemptWrite(body, in: usableHandle()) { try growMap() }
             let environment = try usableHandle()
             do throws(LMDBError) {
-                try LMDBEnvironment.requireFile(of: environment)
+                try LMDBEnvironment.requireFileExists(of: environment)
             } catch {
                 throw error.storageError("the batch is not durable", path: path)
             }
@@ -24,35 +24,35 @@ extension LMDBEnvironment {
 
     /// Runs `body` in one write transaction, and tries to commit it.
     /// - Returns: whether the transaction was committed; `false` if the map is full.
-    private func attempt(
+    private func attemptWrite(
         _ body: (OpaquePointer) throws(LMDBError) -> Void, in environment: OpaquePointer
     ) throws(StorageError) -> Bool {
-        var begun: OpaquePointer?
-        readers.endIdle()
+        var transaction: OpaquePointer?
+        readers.endIdleTransactions()
         clearDeadReaders(of: environment)
         do throws(LMDBError) {
-            try LMDBError.check(mdb_txn_begin(environment, nil, 0, &begun))
-            guard let begun else { throw LMDBError(code: MDB_BAD_TXN) }
-            try body(begun)
+            try LMDBError.check(mdb_txn_begin(environment, nil, 0, &transaction))
+            guard let transaction else { throw LMDBError(code: MDB_BAD_TXN) }
+            try body(transaction)
         } catch {
-            guard !error.isUnreadable else { throw freeze() }
-            if let begun { mdb_txn_abort(begun) }
+            guard !error.isUnreadable else { throw disableWrites() }
+            if let transaction { mdb_txn_abort(transaction) }
             if error.isMapFull { return false }
             if error.code == MDB_PANIC { isPoisoned.store(true, ordering: .relaxed) }
             throw error.storageError("cannot write the batch", path: path)
         }
         do throws(LMDBError) {
-            try commit(begun)
+            try commit(transaction)
         } catch {
-            guard !error.isUnreadable else { throw freeze() }
+            guard !error.isUnreadable else { throw disableWrites() }
             if error.isMapFull { return false }
             // LMDB finds corruption while it updates the free list, before it writes the meta page.
             if error.isCorruption { throw error.storageError("cannot commit the batch", path: path) }
             // A transaction never overwrites pages in use, so running out of space before the meta page is written
             // leaves the database unchanged. If writing the meta page had failed, LMDB would reject the next
             // transaction, so check that one can still begin.
-            if let full = outOfSpaceError(error, environment), canBegin(environment) {
-                throw full.storageError("cannot commit the batch", path: path)
+            if let spaceError = outOfSpaceError(error, environment), canBeginWrite(environment) {
+                throw spaceError.storageError("cannot commit the batch", path: path)
             }
             throw poison("the commit failed", error.code == LMDBError.partialWrite.code ? LMDBError(code: EIO) : error)
         }
@@ -69,16 +69,16 @@ extension LMDBEnvironment {
     /// failure is harmless, because the check is repeated.
     private func clearDeadReaders(of environment: OpaquePointer) {
         let now = ContinuousClock.now
-        guard now >= nextReaderCheck else { return }
-        nextReaderCheck = now + .seconds(1)
+        guard now >= nextReaderCheckAt else { return }
+        nextReaderCheckAt = now + .seconds(1)
         mdb_reader_check(environment, nil)
     }
 
     /// Commits, and updates the commit counters that readers check; see `begin`.
     private func commit(_ transaction: OpaquePointer?) throws(LMDBError) {
-        begunCommits.add(1, ordering: .sequentiallyConsistent)
+        begunCommitCount.add(1, ordering: .sequentiallyConsistent)
         atomicMemoryFence(ordering: .sequentiallyConsistent)
-        defer { endedCommits.add(1, ordering: .releasing) }
+        defer { endedCommitCount.add(1, ordering: .releasing) }
         errno = 0
         let code = kv_guarded_commit(LMDBGuard.writeKey, transaction)
         // LMDB also returns EIO for a partial write, for which no system call has failed.
@@ -110,19 +110,19 @@ extension LMDBEnvironment {
         return result.isDiskFull ? result : nil
     }
 
-    private func canBegin(_ environment: OpaquePointer) -> Bool {
+    private func canBeginWrite(_ environment: OpaquePointer) -> Bool {
         var transaction: OpaquePointer?
         guard mdb_txn_begin(environment, nil, 0, &transaction) == MDB_SUCCESS else { return false }
         mdb_txn_abort(transaction)
         return true
     }
 
-    private func freeze() -> StorageError {
-        isFrozen = true
-        return frozen
+    private func disableWrites() -> StorageError {
+        areWritesDisabled = true
+        return writesDisabledError
     }
 
-    private var frozen: StorageError {
+    private var writesDisabledError: StorageError {
         StorageError(
             .damaged,
             "writes are rejected because a page of data.mdb is corrupt or unreadable; check the disk. The data must be "
@@ -130,21 +130,21 @@ extension LMDBEnvironment {
             path: path)
     }
 
-    private func poison(_ what: String, _ error: LMDBError) -> StorageError {
+    private func poison(_ failure: String, _ error: LMDBError) -> StorageError {
         isPoisoned.store(true, ordering: .relaxed)
         return StorageError(
-            .poisoned, "\(what), so the batch may or may not be on disk; check the disk, then restart the node",
+            .poisoned, "\(failure), so the batch may or may not be on disk; check the disk, then restart the node",
             cause: String(cString: mdb_strerror(error.code)), path: path)
     }
 
     /// Extends the file to include its highest page. LMDB does not write that page if one transaction both allocated
     /// and freed the page.
     private func extendFileIfNeeded(of environment: OpaquePointer) throws(LMDBError) {
-        let end = try LMDBEnvironment.neededBytes(environment)
+        let requiredLength = try LMDBEnvironment.requiredFileLength(environment)
         // No process truncates the file while it is open, so a length that was verified once needs no second check.
-        guard end > verifiedFileLength else { return }
+        guard requiredLength > verifiedFileLength else { return }
         try LMDBEnvironment.extendFile(of: environment)
-        verifiedFileLength = end
+        verifiedFileLength = requiredLength
     }
 
     /// Extends the file to the number of pages that its meta page records.
@@ -153,25 +153,25 @@ extension LMDBEnvironment {
         try LMDBError.check(mdb_env_get_fd(environment, &file))
         var status = stat()
         guard fstat(file, &status) == 0 else { throw LMDBError(code: errno) }
-        let end = off_t(try neededBytes(environment))
-        guard status.st_size < end else { return }
-        guard ftruncate(file, end) == 0, fsync(file) == 0 else { throw LMDBError(code: errno) }
+        let requiredLength = off_t(try requiredFileLength(environment))
+        guard status.st_size < requiredLength else { return }
+        guard ftruncate(file, requiredLength) == 0, fsync(file) == 0 else { throw LMDBError(code: errno) }
     }
 
-    private static func neededBytes(_ environment: OpaquePointer) throws(LMDBError) -> Int {
+    private static func requiredFileLength(_ environment: OpaquePointer) throws(LMDBError) -> Int {
         var information = MDB_envinfo()
-        var pages = MDB_stat()
+        var statistics = MDB_stat()
         try LMDBError.check(mdb_env_info(environment, &information))
-        try LMDBError.check(mdb_env_stat(environment, &pages))
-        return try information.pageCount() * Int(pages.ms_psize)
+        try LMDBError.check(mdb_env_stat(environment, &statistics))
+        return try information.pageCount() * Int(statistics.ms_psize)
     }
 
     // MARK: Exclusive access
 
     /// Replaces the map with a larger one, while no transaction of this process is active.
-    private func grow() throws(StorageError) {
+    private func growMap() throws(StorageError) {
         let environment = try usableHandle()
-        try withoutReaders { () throws(StorageError) in
+        try withReadersLockedOut { () throws(StorageError) in
             do throws(LMDBError) {
                 var information = MDB_envinfo()
                 try LMDBError.check(mdb_env_info(environment, &information))
@@ -189,27 +189,27 @@ extension LMDBEnvironment {
 
     /// Waits for the readers and the writer, and closes the environment. Idempotent.
     func closeEnvironment() {
-        writer.withLock { _ in
-            withoutReaders {
+        writeLock.withLock { _ in
+            withReadersLockedOut {
                 guard let handle else { return }
                 self.handle = nil
                 // LMDB can't end the write transaction that an unreadable page interrupted, so the files stay open
                 // until the process exits.
-                guard !isFrozen else { return directory.abandon(path) }
+                guard !areWritesDisabled else { return directory.abandon(path) }
                 mdb_env_close(handle)
-                directory.release()
+                directory.unregister()
             }
         }
     }
 
     /// Runs `body` while holding every reader's lock, after releasing all read transactions.
-    private func withoutReaders<Failure: Error>(
+    private func withReadersLockedOut<Failure: Error>(
         from index: Int = 0, _ body: () throws(Failure) -> Void
     ) throws(Failure) {
-        guard index < LMDBReaders.count else { return try body() }
+        guard index < LMDBReaderPool.count else { return try body() }
         try readers.reader(index).pointee.transaction.withLock { transaction throws(Failure) in
-            transaction.release()
-            try withoutReaders(from: index + 1, body)
+            transaction.releaseSlot()
+            try withReadersLockedOut(from: index + 1, body)
         }
     }
 }

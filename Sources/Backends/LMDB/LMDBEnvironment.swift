@@ -8,18 +8,18 @@ import Glibc
 /// An open LMDB environment, with a small pool of read transactions, one write transaction at a time, and a map that
 /// grows as needed.
 ///
-/// `@unchecked Sendable`: once `init` has returned, `handle` and `isUnmapped` change only while `writer` and the locks
-/// of all `readers` are held, and are read while `writer` or the lock of one reader is held. `writer` guards
-/// `verifiedFileLength`, `isFrozen` and `nextReaderCheck`. The rest is constant or atomic.
+/// `@unchecked Sendable`: once `init` has returned, `handle` and `isUnmapped` change only while `writeLock` and the
+/// locks of all `readers` are held, and are read while `writeLock` or the lock of one reader is held. `writeLock`
+/// guards `verifiedFileLength`, `areWritesDisabled` and `nextReaderCheckAt`. The rest is constant or atomic.
 final class LMDBEnvironment: @unchecked Sendable {
     /// The maximum number of bytes by which the map grows at a time. Below this size, the map doubles.
-    static let largestMapStep = 64 << 30
+    static let maximumMapGrowthBytes = 64 << 30
 
     /// The amount of free space, in bytes, below which a failed write is attributed to a full disk.
     static let lowSpaceBytes: UInt64 = 1 << 20
 
     let path: String
-    private let guardKey = LMDBGuard.key
+    private let guardKey = LMDBGuard.readKey
     /// LMDB's unnamed database, which holds all records and metadata; see `LMDBLayout`.
     let database: MDB_dbi
 
@@ -28,18 +28,19 @@ final class LMDBEnvironment: @unchecked Sendable {
     /// Whether a failed resize has left the environment without a memory map, so that nothing can be read.
     var isUnmapped = false
     /// Whether an unreadable page has interrupted a write. If so, no more writes are possible and the environment can't
-    /// be closed, but reads continue to work. Guarded by `writer`.
-    var isFrozen = false
-    /// A lower bound on the length of `data.mdb`, in bytes, from the last check. Guarded by `writer`.
+    /// be closed, but reads continue to work. Guarded by `writeLock`.
+    var areWritesDisabled = false
+    /// A lower bound on the length of `data.mdb`, in bytes, from the last check. Guarded by `writeLock`.
     var verifiedFileLength = 0
-    /// The time of the next check for the slots of dead readers. Guarded by `writer`.
-    var nextReaderCheck = ContinuousClock.now
+    /// The time of the next check for the slots of dead readers. Guarded by `writeLock`.
+    var nextReaderCheckAt = ContinuousClock.now
+    /// Whether a failed commit has made the environment unusable until it is reopened.
     let isPoisoned = Atomic<Bool>(false)
-    /// The number of commits that have begun, and the number that have ended. See `begin`.
-    let begunCommits = Atomic<UInt64>(0)
-    let endedCommits = Atomic<UInt64>(0)
-    let writer = Mutex<Void>(())
-    let readers = LMDBReaders()
+    /// The number of commits that have begun, and the number that have ended. See `beginRead`.
+    let begunCommitCount = Atomic<UInt64>(0)
+    let endedCommitCount = Atomic<UInt64>(0)
+    let writeLock = Mutex<Void>(())
+    let readers = LMDBReaderPool()
     let directory: LMDBDirectory
 
     /// Opens or creates the environment in `path`.
@@ -50,7 +51,7 @@ final class LMDBEnvironment: @unchecked Sendable {
         do throws(LMDBError) {
             (handle, database) = try LMDBEnvironment.open(path, mapSize: mapSize)
         } catch {
-            directory.release()
+            directory.unregister()
             throw error.storageError("cannot open the LMDB environment", path: path)
         }
     }
@@ -62,7 +63,7 @@ final class LMDBEnvironment: @unchecked Sendable {
     ) throws(LMDBError) -> (handle: OpaquePointer, database: MDB_dbi) {
         try createIfMissing(path, mapSize: mapSize)
         try LMDBMetaCheck.run(path)
-        try prepareReaderTable(path)
+        try preallocateReaderTable(path)
         var created: OpaquePointer?
         try LMDBError.check(mdb_env_create(&created))
         guard let handle = created else { throw LMDBError(code: ENOMEM) }
@@ -95,7 +96,7 @@ final class LMDBEnvironment: @unchecked Sendable {
         _ body: (OpaquePointer) throws(LMDBError) -> Result
     ) throws(StorageError) -> Result {
         // Threads start their search at different readers, so that each thread usually finds its first choice free.
-        let first = LMDBEnvironment.threadHash % LMDBReaders.count
+        let first = LMDBEnvironment.threadHash % LMDBReaderPool.count
         let result = try readers.reader(first).pointee.transaction.withLockIfAvailable {
             transaction throws(StorageError) in try read(with: &transaction, body)
         }
@@ -107,17 +108,17 @@ final class LMDBEnvironment: @unchecked Sendable {
     /// may read at most `bytes` bytes of the value.
     @inline(__always)
     func value<Result: Sendable>(
-        of wanted: MDB_val, needing bytes: Int = .max, _ body: (MDB_val, MDB_val) -> Result
+        of lmdbKey: MDB_val, needing bytes: Int = .max, _ body: (MDB_val, MDB_val) -> Result
     ) throws(StorageError) -> Result? {
         // The closure doesn't capture `self`: every thread would retain it, and they would contend for the reference
         // count.
         try read { [database, guardKey] transaction throws(LMDBError) in
-            var key = wanted
+            var key = lmdbKey
             var value = MDB_val()
             let code = kv_guarded_get(guardKey, transaction, database, &key, &value, bytes)
             if code == MDB_NOTFOUND { return nil }
             try LMDBError.check(code)
-            return body(wanted, value)
+            return body(lmdbKey, value)
         }
     }
 
@@ -125,8 +126,8 @@ final class LMDBEnvironment: @unchecked Sendable {
     private func readOnAnotherReader<Result: Sendable>(
         than first: Int, _ body: (OpaquePointer) throws(LMDBError) -> Result
     ) throws(StorageError) -> Result {
-        for offset in 1..<LMDBReaders.count {
-            let reader = readers.reader((first + offset) % LMDBReaders.count)
+        for offset in 1..<LMDBReaderPool.count {
+            let reader = readers.reader((first + offset) % LMDBReaderPool.count)
             let result = try reader.pointee.transaction.withLockIfAvailable { transaction throws(StorageError) in
                 try read(with: &transaction, body)
             }
@@ -143,16 +144,16 @@ final class LMDBEnvironment: @unchecked Sendable {
     ) throws(StorageError) -> Result {
         let environment = try usableHandle()
         let active =
-            if let open = transaction.current(after: begunCommits.load(ordering: .acquiring)) {
+            if let open = transaction.reusableHandle(afterCommits: begunCommitCount.load(ordering: .acquiring)) {
                 open
             } else {
-                try begin(&transaction, in: environment)
+                try beginRead(&transaction, in: environment)
             }
         do throws(LMDBError) {
             return try body(active)
         } catch {
             // After some errors, LMDB rejects all further calls on the transaction.
-            transaction.end()
+            transaction.releaseSnapshot()
             throw error.storageError("cannot read the database", path: path)
         }
     }
@@ -168,20 +169,20 @@ final class LMDBEnvironment: @unchecked Sendable {
     /// If no commit is in progress at all, the transaction sees the last commit, and is reused until the next commit
     /// begins.
     @inline(never)
-    private func begin(
+    private func beginRead(
         _ transaction: inout LMDBReader.Transaction, in environment: OpaquePointer
     ) throws(StorageError) -> OpaquePointer {
         do throws(LMDBError) {
             while true {
-                let ended = endedCommits.load(ordering: .acquiring)
+                let ended = endedCommitCount.load(ordering: .acquiring)
                 let active = try transaction.renew(in: environment)
                 atomicMemoryFence(ordering: .acquiring)
-                let begun = begunCommits.load(ordering: .relaxed)
-                if begun == ended { transaction.keep(after: begun) }
+                let begun = begunCommitCount.load(ordering: .relaxed)
+                if begun == ended { transaction.markReusable(afterCommits: begun) }
                 if begun <= ended + 1 { return active }
             }
         } catch {
-            transaction.release()
+            transaction.releaseSlot()
             throw error.storageError("cannot begin a read transaction", path: path)
         }
     }
@@ -194,21 +195,21 @@ final class LMDBEnvironment: @unchecked Sendable {
 
     @inline(__always)
     func usableHandle() throws(StorageError) -> OpaquePointer {
-        guard let handle, !isPoisoned.load(ordering: .relaxed), !isUnmapped else { throw unusable }
+        guard let handle, !isPoisoned.load(ordering: .relaxed), !isUnmapped else { throw unusableError }
         return handle
     }
 
     /// Checks that the data file still exists. LMDB continues to use a deleted file, but the content is lost when the
     /// file is closed.
-    /// - Throws: `.deleted` if `data.mdb` was deleted or replaced.
-    static func requireFile(of environment: OpaquePointer) throws(LMDBError) {
+    /// - Throws: `.fileDeleted` if `data.mdb` was deleted or replaced.
+    static func requireFileExists(of environment: OpaquePointer) throws(LMDBError) {
         var file: mdb_filehandle_t = -1
         var status = stat()
         try LMDBError.check(mdb_env_get_fd(environment, &file))
-        if fstat(file, &status) == 0, status.st_nlink == 0 { throw .deleted }
+        if fstat(file, &status) == 0, status.st_nlink == 0 { throw .fileDeleted }
     }
 
-    private var unusable: StorageError {
+    private var unusableError: StorageError {
         if handle == nil { return StorageError(.closed, "the lmdb backend is closed", path: path) }
         return StorageError(.poisoned, "an earlier commit failed; restart the node to reopen the backend", path: path)
     }

@@ -14,11 +14,14 @@ struct LMDBError: Error {
     /// The pages contradict each other; see `LMDBPageCheck`.
     static let inconsistentPages = LMDBError(code: .min + 1)
 
-    static let deleted = LMDBError(code: .min + 2)
+    /// The file `data.mdb` was deleted or replaced while it was open.
+    static let fileDeleted = LMDBError(code: .min + 2)
+    /// The reader table in `lock.mdb` is out of date, and LMDB can't rebuild it because another process has it open.
     static let staleReaderTable = LMDBError(code: .min + 3)
     /// Only some bytes of a commit were written, which happens when space runs out.
     static let partialWrite = LMDBError(code: .min + 4)
 
+    /// The file system does not support shared memory maps.
     static let noSharedMaps = LMDBError(code: .min + 5)
 
     /// A block of the file can't be read, or a page made LMDB crash; see `LMDBGuard`.
@@ -65,7 +68,7 @@ struct LMDBError: Error {
                 cause: text,
                 path: path)
         case ENODEV, LMDBError.noSharedMaps.code:
-            return .noSharedMaps(cause: code == ENODEV ? text : "EINVAL", path: path)
+            return .sharedMappingUnsupported(cause: code == ENODEV ? text : "EINVAL", path: path)
         case LMDBError.truncated.code:
             return StorageError(
                 .damaged,
@@ -85,7 +88,7 @@ struct LMDBError: Error {
                 .damaged,
                 "\(action): a page of data.mdb is corrupt or unreadable; its records must come from another replica",
                 path: path)
-        case LMDBError.deleted.code:
+        case LMDBError.fileDeleted.code:
             return StorageError(
                 .damaged,
                 "\(action): data.mdb was deleted or replaced while in use; if there is no other replica, save a "

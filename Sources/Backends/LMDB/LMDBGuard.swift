@@ -8,7 +8,7 @@ import Glibc
 /// crash an ordinary call with a signal. A guarded call returns `LMDBError.unreadable` instead.
 enum LMDBGuard {
     /// The fault handler's thread-local key for guarded calls that only read.
-    static let key = kv_faults_read_key()
+    static let readKey = kv_faults_read_key()
     /// The fault handler's thread-local key for guarded calls that write.
     static let writeKey = kv_faults_write_key()
 
@@ -17,8 +17,8 @@ enum LMDBGuard {
     /// other processes out.
     static func open(_ environment: OpaquePointer, path: String, flags: Int32) throws(LMDBError) {
         kv_faults_protect_mapping("lock.mdb", 0)
-        let detached = kv_faults_detached_mappings()
-        let code = kv_guarded_open(key, environment, path, UInt32(flags))
+        let detachedCountBefore = kv_faults_detached_mappings()
+        let code = kv_guarded_open(readKey, environment, path, UInt32(flags))
         // A file that is long enough for both meta pages is a database with a corrupt header, not a foreign file.
         var status = stat()
         if code == MDB_INVALID, stat("\(path)/data.mdb", &status) == 0, status.st_size >= 8_192 {
@@ -28,7 +28,7 @@ enum LMDBGuard {
         try closeOnExec(environment)
         // Fail if the reader table was detached while the environment was being opened. LMDB downgrades its file lock
         // at the end of that call, so other processes would no longer be locked out.
-        guard kv_faults_detached_mappings() == detached else { throw LMDBError(code: EDQUOT) }
+        guard kv_faults_detached_mappings() == detachedCountBefore else { throw LMDBError(code: EDQUOT) }
     }
 
     /// Keeps child processes from inheriting the data file, which LMDB opens without close-on-exec.
@@ -42,7 +42,7 @@ enum LMDBGuard {
     /// loads the bytes into memory. They stay there long enough to be copied, unless the kernel reclaims their page in
     /// that short interval.
     static func canRead(_ value: MDB_val, atMost count: Int = .max) -> Bool {
-        kv_guarded_look(key, value.mv_data, min(value.mv_size, count)) == MDB_SUCCESS
+        kv_guarded_look(readKey, value.mv_data, min(value.mv_size, count)) == MDB_SUCCESS
     }
 }
 #endif

@@ -13,7 +13,7 @@ import KVProtocols
 /// completely when keys arrive in ascending order, but only if no other key follows them.
 enum LMDBLayout {
     static let prefixLength = 2
-    static let longestKey = prefixLength + Key.maximumLength
+    static let maximumKeyLength = prefixLength + Key.maximumLength
     /// The lowest possible record key, at which the records of a partition begin.
     static let lowestKey: [UInt8] = [1]
     private static let checksumLength = 4
@@ -23,13 +23,13 @@ enum LMDBLayout {
     static func withKey<Result, Failure: Error>(
         _ partition: PartitionID, _ tail: [UInt8], _ body: (inout MDB_val) throws(Failure) -> Result
     ) throws(Failure) -> Result {
-        try withUnsafeTemporaryAllocation(byteCount: longestKey, alignment: 8) { buffer throws(Failure) in
+        try withUnsafeTemporaryAllocation(byteCount: maximumKeyLength, alignment: 8) { buffer throws(Failure) in
             buffer[0] = UInt8(truncatingIfNeeded: partition.rawValue >> 8)
             buffer[1] = UInt8(truncatingIfNeeded: partition.rawValue)
             let count = min(tail.count, Key.maximumLength)
             tail.withUnsafeBytes { bytes in
-                guard let from = bytes.baseAddress else { return }
-                buffer.baseAddress?.advanced(by: prefixLength).copyMemory(from: from, byteCount: count)
+                guard let source = bytes.baseAddress else { return }
+                buffer.baseAddress?.advanced(by: prefixLength).copyMemory(from: source, byteCount: count)
             }
             var value = MDB_val(mv_size: prefixLength + count, mv_data: buffer.baseAddress)
             return try body(&value)
@@ -44,14 +44,14 @@ enum LMDBLayout {
     }
 
     @inline(__always)
-    static func key(_ stored: MDB_val) -> Key {
+    static func decodeKey(_ stored: MDB_val) -> Key {
         // Rebase the buffer, because creating an array from a slice of raw bytes copies one byte at a time.
         Key(unchecked: Array(UnsafeRawBufferPointer(rebasing: stored.bytes[prefixLength...])))
     }
 
     /// Decodes the record header; `nil` unless the value has the length that the header specifies.
     @inline(__always)
-    static func header(_ stored: MDB_val) -> RecordHeader? {
+    static func decodeHeader(_ stored: MDB_val) -> RecordHeader? {
         let bytes = stored.bytes
         guard let header = RecordHeader(bytes), bytes.count == RecordHeader.length + header.valueLength else {
             return nil
@@ -62,11 +62,11 @@ enum LMDBLayout {
     /// Decodes and verifies a record from its LMDB value and its LMDB key. Returns `nil` if verification fails. Copies
     /// the value once.
     @inline(__always)
-    static func record(_ stored: MDB_val, of wanted: MDB_val) -> Record? {
+    static func decodeRecord(_ stored: MDB_val, of lmdbKey: MDB_val) -> Record? {
         kv_prefetch(stored.mv_data, stored.mv_size)
-        guard let header = header(stored) else { return nil }
+        guard let header = decodeHeader(stored) else { return nil }
         return header.verifiedRecord(
-            of: UnsafeRawBufferPointer(rebasing: wanted.bytes[prefixLength...]),
+            of: UnsafeRawBufferPointer(rebasing: lmdbKey.bytes[prefixLength...]),
             value: UnsafeRawBufferPointer(rebasing: stored.bytes[RecordHeader.length...]))
     }
 
@@ -78,11 +78,11 @@ enum LMDBLayout {
     static func metadataKey(_ scope: MetadataScope, _ name: String) -> [UInt8] {
         switch scope {
         case .node: metadataKeyPrefix + [0] + Array(name.utf8)
-        case .partition(let partition): metadataPrefix(partition) + Array(name.utf8)
+        case .partition(let partition): partitionMetadataPrefix(partition) + Array(name.utf8)
         }
     }
 
-    static func metadataPrefix(_ partition: PartitionID) -> [UInt8] {
+    static func partitionMetadataPrefix(_ partition: PartitionID) -> [UInt8] {
         metadataKeyPrefix + [
             1, UInt8(truncatingIfNeeded: partition.rawValue >> 8), UInt8(truncatingIfNeeded: partition.rawValue),
         ]
@@ -90,20 +90,20 @@ enum LMDBLayout {
 
     /// The part of a metadata key that the checksum covers: everything after `metadataKeyPrefix`. The prefix is
     /// excluded because keys in the legacy storage format did not have it.
-    private static func checkedPart(_ key: [UInt8]) -> [UInt8] { Array(key.dropFirst(metadataKeyPrefix.count)) }
+    private static func checksummedPart(_ key: [UInt8]) -> [UInt8] { Array(key.dropFirst(metadataKeyPrefix.count)) }
 
-    static func metadataValue(_ value: [UInt8], key: [UInt8]) -> [UInt8] {
-        let checksum = CRC32C.checksum(checkedPart(key) + value)
+    static func encodeMetadata(_ value: [UInt8], key: [UInt8]) -> [UInt8] {
+        let checksum = CRC32C.checksum(checksummedPart(key) + value)
         return (0..<checksumLength).map { UInt8(truncatingIfNeeded: checksum >> UInt32($0 * 8)) } + value
     }
 
     /// Decodes a metadata value and verifies its checksum. Returns `nil` if verification fails.
-    static func metadata(_ stored: MDB_val, key: [UInt8]) -> [UInt8]? {
+    static func decodeMetadata(_ stored: MDB_val, key: [UInt8]) -> [UInt8]? {
         let bytes = stored.bytes
         guard bytes.count >= checksumLength else { return nil }
         let checksum = UInt32(littleEndian: bytes.loadUnaligned(as: UInt32.self))
         let value = Array(bytes.dropFirst(checksumLength))
-        return CRC32C.checksum(checkedPart(key) + value) == checksum ? value : nil
+        return CRC32C.checksum(checksummedPart(key) + value) == checksum ? value : nil
     }
 }
 
@@ -114,7 +114,7 @@ extension MDB_val {
 
 extension [UInt8] {
     /// Runs `body` with these bytes as an LMDB value, which must only be read.
-    func withValue<Result, Failure: Error>(
+    func withMDBValue<Result, Failure: Error>(
         _ body: (inout MDB_val) throws(Failure) -> Result
     ) throws(Failure) -> Result {
         try withUnsafeBufferPointer { bytes throws(Failure) in

@@ -7,32 +7,32 @@ import Glibc
 enum LMDBMetaCheck {
     /// The largest valid difference between the two commit numbers. They are consecutive, or three apart if a failed
     /// sync lost a meta page.
-    private static let largestCommitGap: UInt64 = 3
+    private static let maximumCommitGap: UInt64 = 3
 
     /// The fields of a meta page. They follow the page header in this order: u32 magic number, u32 version, u64
     /// address, u64 length of the map, the tree of free pages (its first u32 is the page length), the main tree, u64
     /// last page, u64 commit number.
-    private struct Meta {
-        private static let trees = LMDBPage.headerLength + 24
-        private static let numbers = trees + 2 * LMDBTree.length
+    private struct MetaPage {
+        private static let treesOffset = LMDBPage.headerLength + 24
+        private static let lastPageOffset = treesOffset + 2 * LMDBTree.length
 
         let magic, version, pageLength: UInt32
-        let free: LMDBTree
+        let freeList: LMDBTree
         let lastPage, commit: UInt64
 
         var hasKnownFormat: Bool { magic == 0xBEEF_C0DE && version == 1 }
 
         /// Reads a meta page. Fails if the bytes are missing or unreadable.
         init?(_ file: Int32, at offset: off_t) {
-            let bytes = UnsafeMutableRawBufferPointer.allocate(byteCount: Meta.numbers + 16, alignment: 8)
+            let bytes = UnsafeMutableRawBufferPointer.allocate(byteCount: MetaPage.lastPageOffset + 16, alignment: 8)
             defer { bytes.deallocate() }
             guard pread(file, bytes.baseAddress, bytes.count, offset) == bytes.count else { return nil }
             magic = bytes.load(fromByteOffset: LMDBPage.headerLength, as: UInt32.self)
             version = bytes.load(fromByteOffset: LMDBPage.headerLength + 4, as: UInt32.self)
-            pageLength = bytes.load(fromByteOffset: Meta.trees, as: UInt32.self)
-            free = LMDBTree(UnsafeRawBufferPointer(rebasing: bytes[Meta.trees...]))
-            lastPage = bytes.load(fromByteOffset: Meta.numbers, as: UInt64.self)
-            commit = bytes.load(fromByteOffset: Meta.numbers + 8, as: UInt64.self)
+            pageLength = bytes.load(fromByteOffset: MetaPage.treesOffset, as: UInt32.self)
+            freeList = LMDBTree(UnsafeRawBufferPointer(rebasing: bytes[MetaPage.treesOffset...]))
+            lastPage = bytes.load(fromByteOffset: MetaPage.lastPageOffset, as: UInt64.self)
+            commit = bytes.load(fromByteOffset: MetaPage.lastPageOffset + 8, as: UInt64.self)
         }
     }
 
@@ -45,7 +45,7 @@ enum LMDBMetaCheck {
         defer { close(file) }
         var status = stat()
         guard fstat(file, &status) == 0 else { throw LMDBError(code: errno) }
-        guard let first = Meta(file, at: 0), let second = Meta(file, at: off_t(first.pageLength)),
+        guard let first = MetaPage(file, at: 0), let second = MetaPage(file, at: off_t(first.pageLength)),
             first.hasKnownFormat || second.hasKnownFormat
         else { return }
         guard first.hasKnownFormat, second.hasKnownFormat, first.pageLength == second.pageLength,
@@ -55,17 +55,20 @@ enum LMDBMetaCheck {
         // the only pages in use.
         let (older, newer) = first.commit < second.commit ? (first, second) : (second, first)
         guard first.commit % 2 == 0, second.commit % 2 == 1 || newer.commit == 0 && second.lastPage == 1,
-            newer.commit - older.commit <= largestCommitGap
+            newer.commit - older.commit <= maximumCommitGap
         else { throw .inconsistentPages }
         try requireLength(of: newer, fileLength: UInt64(status.st_size))
     }
 
     /// Checks that the file is long enough. A valid file may lack pages at its end, but each missing page has an
     /// eight-byte entry in the free list.
-    private static func requireLength(of meta: Meta, fileLength: UInt64) throws(LMDBError) {
-        let stored = fileLength / UInt64(meta.pageLength)
-        let listPages = min(meta.free.leafPages, stored) + min(meta.free.overflowPages, stored)
-        guard meta.lastPage < stored + listPages * UInt64(meta.pageLength / 8) else { throw .truncated }
+    private static func requireLength(of meta: MetaPage, fileLength: UInt64) throws(LMDBError) {
+        let storedPageCount = fileLength / UInt64(meta.pageLength)
+        let freeListPageCount =
+            min(meta.freeList.leafPages, storedPageCount) + min(meta.freeList.overflowPages, storedPageCount)
+        guard meta.lastPage < storedPageCount + freeListPageCount * UInt64(meta.pageLength / 8) else {
+            throw .truncated
+        }
     }
 }
 #endif

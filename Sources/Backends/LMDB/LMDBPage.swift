@@ -7,7 +7,7 @@
 ///             in a branch the first six bytes are the number of the child page, and nothing follows the key
 struct LMDBPage {
     static let headerLength = 16
-    private static let nodeLength = 8
+    private static let nodeHeaderLength = 8
 
     enum Kind: UInt16 {
         case branch = 1
@@ -26,7 +26,7 @@ struct LMDBPage {
 
     private var offsetsEnd: Int { Int(load(12) as UInt16) }
     private var nodesStart: Int { Int(load(14) as UInt16) }
-    var count: Int { (offsetsEnd - LMDBPage.headerLength) / 2 }
+    var nodeCount: Int { (offsetsEnd - LMDBPage.headerLength) / 2 }
 
     /// Whether the header is well formed: the offsets end before the nodes begin.
     var hasValidHeader: Bool {
@@ -56,18 +56,18 @@ struct LMDBPage {
     /// - Returns: `nil` if the node does not fit into the page.
     func node(_ index: Int, isBranch: Bool) -> Node? {
         let start = Int(load(LMDBPage.headerLength + 2 * index) as UInt16)
-        guard start >= nodesStart, start + LMDBPage.nodeLength <= bytes.count else { return nil }
+        guard start >= nodesStart, start + LMDBPage.nodeHeaderLength <= bytes.count else { return nil }
         let flags: UInt16 = load(start + 4)
-        let keyStart = start + LMDBPage.nodeLength
+        let keyStart = start + LMDBPage.nodeHeaderLength
         let keyEnd = keyStart + Int(load(start + 6) as UInt16)
         let length = Int(load(start) as UInt32)
-        let isLong = !isBranch && flags & 1 != 0
-        let valueEnd = keyEnd + (isBranch ? 0 : isLong ? MemoryLayout<UInt64>.size : length)
+        let isOverflow = !isBranch && flags & 1 != 0
+        let valueEnd = keyEnd + (isBranch ? 0 : isOverflow ? MemoryLayout<UInt64>.size : length)
         guard valueEnd <= bytes.count, isBranch || flags <= 2 else { return nil }
         return Node(
             key: UnsafeRawBufferPointer(rebasing: bytes[keyStart..<keyEnd]),
             value: UnsafeRawBufferPointer(rebasing: bytes[keyEnd..<valueEnd]),
-            child: UInt64(length) | UInt64(flags) << 32, overflowLength: isLong ? length : nil,
+            child: UInt64(length) | UInt64(flags) << 32, overflowLength: isOverflow ? length : nil,
             isTree: !isBranch && flags & 2 != 0)
     }
 }
@@ -77,13 +77,13 @@ struct LMDBPage {
 struct LMDBTree {
     static let length = 48
     /// The root page number of an empty tree.
-    private static let none = UInt64.max
+    private static let emptyRoot = UInt64.max
 
     let flags: UInt16
     let depth: Int
     let branchPages, leafPages, overflowPages, entries, root: UInt64
 
-    var isEmpty: Bool { root == LMDBTree.none }
+    var isEmpty: Bool { root == LMDBTree.emptyRoot }
 
     /// - Parameter bytes: at least `length` bytes.
     init(_ bytes: UnsafeRawBufferPointer) {

@@ -18,7 +18,7 @@ final class LMDBPageCheck {
     private static let maximumTreeDepth = 32
     private static let wordLength = 8
 
-    private enum Order {
+    private enum KeyOrder {
         case bytes
         /// Keys are integers in native byte order.
         case numbers
@@ -27,29 +27,29 @@ final class LMDBPageCheck {
     private let file: mdb_filehandle_t
     private let pageLength: Int
     /// The number of pages according to the meta page, including free pages. The file may be longer.
-    private let pages: UInt64
+    private let pageCount: UInt64
     /// The number of pages in the file. LMDB does not write pages that a transaction allocated and then freed, so a
     /// valid file may lack free pages at its end.
-    private let storedPages: UInt64
+    private let storedPageCount: UInt64
     /// A bitmap of the visited pages.
     private var visited: [UInt64]
     /// Holds one page for each level of a tree, and one overflow page.
     private let buffer: UnsafeMutableRawBufferPointer
 
     // The state of the tree that is being checked.
-    private var order = Order.bytes
+    private var order = KeyOrder.bytes
     private var readsLeaves = true
     private var readsOverflow = true
     /// The greatest key so far. `isBound` is `true` if it is a separator key from a branch page, which the next leaf
     /// key may equal.
-    private var last: (key: [UInt8], isBound: Bool)?
+    private var lastKey: (key: [UInt8], isBound: Bool)?
     private var branchPages: UInt64 = 0
     private var leafPages: UInt64 = 0
     private var overflowPages: UInt64 = 0
     private var entries: UInt64 = 0
     /// The subtrees that remain to be checked. Only databases in the legacy storage format have entries that refer to
     /// subtrees.
-    private var trees: [LMDBTree] = []
+    private var pendingSubtrees: [LMDBTree] = []
 
     /// Checks the latest committed state of an open environment that has no writer.
     /// - Throws: `.inconsistentPages` if the pages are inconsistent. An unreadable block ends the check without a
@@ -71,18 +71,18 @@ final class LMDBPageCheck {
         // Each page that is missing from the end of the file needs an eight-byte entry in the free list. This check
         // also bounds the memory for `visited`.
         guard pages - stored <= Int(status.st_size) / wordLength else { throw .truncated }
-        let check = LMDBPageCheck(file, pageLength: pageLength, pages: UInt64(pages), stored: UInt64(stored))
+        let check = LMDBPageCheck(file, pageLength: pageLength, pageCount: UInt64(pages), stored: UInt64(stored))
         do throws(LMDBError) {
             try check.run(commit: UInt64(information.me_last_txnid))
         } catch  where error.isUnreadable && stored == pages {}
     }
 
-    private init(_ file: mdb_filehandle_t, pageLength: Int, pages: UInt64, stored: UInt64) {
+    private init(_ file: mdb_filehandle_t, pageLength: Int, pageCount: UInt64, stored: UInt64) {
         self.file = file
         self.pageLength = pageLength
-        self.pages = pages
-        storedPages = stored
-        visited = [UInt64](repeating: 0, count: Int(pages / 64) + 1)
+        self.pageCount = pageCount
+        storedPageCount = stored
+        visited = [UInt64](repeating: 0, count: Int(pageCount / 64) + 1)
         buffer = .allocate(byteCount: pageLength * (LMDBPageCheck.maximumTreeDepth + 1), alignment: 8)
     }
 
@@ -91,33 +91,34 @@ final class LMDBPageCheck {
     private func run(commit: UInt64) throws(LMDBError) {
         for page in 0..<LMDBPageCheck.metaPageCount { try markVisited(page) }
         // Commits alternate between the two meta pages.
-        let root = try read(commit % LMDBPageCheck.metaPageCount, level: 0).bytes
+        let metaPage = try read(commit % LMDBPageCheck.metaPageCount, level: 0).bytes
         // The trees follow the page header and 24 bytes: u32 magic number, u32 version, u64 address, u64 length of the
         // map.
-        let free = LMDBTree(UnsafeRawBufferPointer(rebasing: root[(LMDBPage.headerLength + 24)...]))
-        let main = LMDBTree(UnsafeRawBufferPointer(rebasing: root[(LMDBPage.headerLength + 24 + LMDBTree.length)...]))
+        let freeList = LMDBTree(UnsafeRawBufferPointer(rebasing: metaPage[(LMDBPage.headerLength + 24)...]))
+        let main = LMDBTree(
+            UnsafeRawBufferPointer(rebasing: metaPage[(LMDBPage.headerLength + 24 + LMDBTree.length)...]))
         // The last page number and the commit number follow the trees. LMDB selects the meta page with the higher
         // commit number when it opens the file, and selects by that number's parity afterwards. Both rules must select
         // the same page.
         let commitOffset = LMDBPage.headerLength + 24 + 2 * LMDBTree.length + LMDBPageCheck.wordLength
-        try require(root.loadUnaligned(fromByteOffset: commitOffset, as: UInt64.self) == commit)
+        try require(metaPage.loadUnaligned(fromByteOffset: commitOffset, as: UInt64.self) == commit)
         // The free list's flags also include the environment's flags.
-        try require(Int32(free.flags) & (MDB_DUPSORT | MDB_INTEGERKEY) == MDB_INTEGERKEY)
+        try require(Int32(freeList.flags) & (MDB_DUPSORT | MDB_INTEGERKEY) == MDB_INTEGERKEY)
         try check(main, .bytes)
-        try check(free, .numbers)
-        while let tree = trees.popLast() { try check(tree, .bytes) }
-        guard (storedPages..<pages).allSatisfy(isVisited) else { throw .truncated }
+        try check(freeList, .numbers)
+        while let tree = pendingSubtrees.popLast() { try check(tree, .bytes) }
+        guard (storedPageCount..<pageCount).allSatisfy(isVisited) else { throw .truncated }
     }
 
     // MARK: Trees
 
-    private func check(_ tree: LMDBTree, _ order: Order) throws(LMDBError) {
+    private func check(_ tree: LMDBTree, _ order: KeyOrder) throws(LMDBError) {
         guard !tree.isEmpty else { return try require(tree.entries == 0 && tree.leafPages == 0) }
         try require(1...LMDBPageCheck.maximumTreeDepth ~= tree.depth && (order == .numbers || tree.flags == 0))
         self.order = order
         readsLeaves = tree.leafPages <= LMDBPageCheck.maximumCheckedLeaves || order == .numbers
         readsOverflow = min(tree.entries, tree.overflowPages) <= LMDBPageCheck.maximumCheckedLeaves
-        (last, branchPages, leafPages, overflowPages, entries) = (nil, 0, 0, 0, 0)
+        (lastKey, branchPages, leafPages, overflowPages, entries) = (nil, 0, 0, 0, 0)
         try descend(to: tree.root, level: 0, of: tree.depth)
         try require(branchPages == tree.branchPages && leafPages == tree.leafPages)
         guard readsLeaves else { return }
@@ -132,8 +133,8 @@ final class LMDBPageCheck {
         guard isBranch || readsLeaves else { return }
         let page = try read(number, level: level)
         try require(page.number == number && page.kind == (isBranch ? .branch : .leaf) && page.hasValidHeader)
-        try require(page.count > 0)
-        for index in 0..<page.count {
+        try require(page.nodeCount > 0)
+        for index in 0..<page.nodeCount {
             guard let node = page.node(index, isBranch: isBranch) else { throw .inconsistentPages }
             // LMDB never looks at the first key of a branch.
             if !isBranch || index > 0 { try checkKeyOrder(node.key, isBound: isBranch) }
@@ -143,13 +144,13 @@ final class LMDBPageCheck {
 
     private func checkKeyOrder(_ key: UnsafeRawBufferPointer, isBound: Bool) throws(LMDBError) {
         try require(order == .bytes || key.count == LMDBPageCheck.wordLength)
-        if let last {
-            let isOrdered = last.key.withUnsafeBytes { before in
-                precedes(before, key) || last.isBound && !isBound && before.elementsEqual(key)
+        if let lastKey {
+            let isOrdered = lastKey.key.withUnsafeBytes { previous in
+                precedes(previous, key) || lastKey.isBound && !isBound && previous.elementsEqual(key)
             }
             try require(isOrdered)
         }
-        last = (Array(key), isBound)
+        lastKey = (Array(key), isBound)
     }
 
     private func precedes(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Bool {
@@ -161,38 +162,38 @@ final class LMDBPageCheck {
 
     private func check(_ node: LMDBPage.Node) throws(LMDBError) {
         entries += 1
-        var place: UInt64?
+        var firstOverflowPage: UInt64?
         if let length = node.overflowLength {
             let first = node.value.loadUnaligned(as: UInt64.self)
-            let count = try overflowCount(at: first, length: length)
-            try require(first < pages && count <= pages - first)
+            let count = try overflowPageCount(at: first, length: length)
+            try require(first < pageCount && count <= pageCount - first)
             for page in first..<(first + count) { try markVisited(page) }
             overflowPages += count
-            place = first
+            firstOverflowPage = first
         }
-        if order == .numbers { return try checkFree(try content(of: node, at: place)) }
+        if order == .numbers { return try checkFreeListEntry(try readWords(of: node, at: firstOverflowPage)) }
         guard node.isTree else { return }
-        try require(place == nil && node.value.count == LMDBTree.length)
-        trees.append(LMDBTree(node.value))
+        try require(firstOverflowPage == nil && node.value.count == LMDBTree.length)
+        pendingSubtrees.append(LMDBTree(node.value))
     }
 
     /// Returns the page count from the overflow header, because LMDB frees that many pages. The count may be more than
     /// the value needs, because a value that replaces a longer value keeps all of its pages.
-    private func overflowCount(at first: UInt64, length: Int) throws(LMDBError) -> UInt64 {
+    private func overflowPageCount(at first: UInt64, length: Int) throws(LMDBError) -> UInt64 {
         let needed = UInt64((LMDBPage.headerLength - 1 + length) / pageLength + 1)
-        guard readsOverflow, first < storedPages else { return needed }
+        guard readsOverflow, first < storedPageCount else { return needed }
         let page = try read(first, level: LMDBPageCheck.maximumTreeDepth)
         try require(page.number == first && page.kind == .overflow && page.overflowPages >= needed)
         return page.overflowPages
     }
 
     /// Checks an entry of the free list: the number of pages that a commit freed, followed by their page numbers.
-    private func checkFree(_ words: [UInt64]) throws(LMDBError) {
+    private func checkFreeListEntry(_ words: [UInt64]) throws(LMDBError) {
         guard let count = words.first, count < words.count else { throw .inconsistentPages }
         for page in words[1...].prefix(Int(count)) { try markVisited(page, isFree: true) }
     }
 
-    private func content(of node: LMDBPage.Node, at page: UInt64?) throws(LMDBError) -> [UInt64] {
+    private func readWords(of node: LMDBPage.Node, at page: UInt64?) throws(LMDBError) -> [UInt64] {
         let length = node.overflowLength ?? node.value.count
         var words = [UInt64](repeating: 0, count: length / LMDBPageCheck.wordLength)
         let isRead = words.withUnsafeMutableBytes { words in
@@ -210,11 +211,12 @@ final class LMDBPageCheck {
     // MARK: Pages
 
     private func read(_ number: UInt64, level: Int) throws(LMDBError) -> LMDBPage {
-        let place = UnsafeMutableRawBufferPointer(rebasing: buffer[(level * pageLength)..<((level + 1) * pageLength)])
-        let count = pread(file, place.baseAddress, pageLength, offset(of: number))
+        let destination = UnsafeMutableRawBufferPointer(
+            rebasing: buffer[(level * pageLength)..<((level + 1) * pageLength)])
+        let count = pread(file, destination.baseAddress, pageLength, offset(of: number))
         if count < 0 { throw .unreadable }
         try require(count == pageLength)
-        return LMDBPage(bytes: UnsafeRawBufferPointer(place))
+        return LMDBPage(bytes: UnsafeRawBufferPointer(destination))
     }
 
     private func offset(of page: UInt64) -> off_t { off_t(page) * off_t(pageLength) }
@@ -222,8 +224,8 @@ final class LMDBPageCheck {
     private func isVisited(_ number: UInt64) -> Bool { visited[Int(number / 64)] & (1 << (number % 64)) != 0 }
 
     private func markVisited(_ number: UInt64, isFree: Bool = false) throws(LMDBError) {
-        try require(number < pages && !isVisited(number))
-        guard isFree || number < storedPages else { throw .truncated }
+        try require(number < pageCount && !isVisited(number))
+        guard isFree || number < storedPageCount else { throw .truncated }
         visited[Int(number / 64)] |= 1 << (number % 64)
     }
 

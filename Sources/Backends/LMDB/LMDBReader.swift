@@ -19,7 +19,7 @@ struct LMDBReader: ~Copyable, Sendable {
         /// Whether the handle currently holds a snapshot.
         private var isOpen = false
         /// The number of commits that had begun when the snapshot was taken; `nil` if a commit was still in progress.
-        private var commits: UInt64?
+        private var commitCount: UInt64?
     }
 
     let transaction = Mutex(Transaction())
@@ -29,13 +29,13 @@ extension LMDBReader.Transaction {
     /// Returns the transaction's handle if it is open and its snapshot was taken after exactly `commits` commits, and
     /// otherwise `nil`.
     @inline(__always)
-    func current(after commits: UInt64) -> OpaquePointer? {
-        isOpen && self.commits == commits ? handle : nil
+    func reusableHandle(afterCommits commits: UInt64) -> OpaquePointer? {
+        isOpen && self.commitCount == commits ? handle : nil
     }
 
     /// Moves the transaction to the latest committed state, and returns it.
     mutating func renew(in environment: OpaquePointer) throws(LMDBError) -> OpaquePointer {
-        end()
+        releaseSnapshot()
         if let handle {
             try LMDBError.check(mdb_txn_renew(handle))
             isOpen = true
@@ -51,17 +51,17 @@ extension LMDBReader.Transaction {
 
     /// Records that the open transaction's snapshot was taken after `commits` commits, so that reads can reuse it until
     /// the next commit.
-    mutating func keep(after commits: UInt64) { self.commits = commits }
+    mutating func markReusable(afterCommits commits: UInt64) { self.commitCount = commits }
 
     /// Releases the snapshot, so that its pages can be reused.
-    mutating func end() {
+    mutating func releaseSnapshot() {
         if isOpen, let handle { mdb_txn_reset(handle) }
         isOpen = false
-        commits = nil
+        commitCount = nil
     }
 
     /// Releases the transaction's slot in the reader table.
-    mutating func release() {
+    mutating func releaseSlot() {
         if let handle { mdb_txn_abort(handle) }
         self = Self()
     }
@@ -70,7 +70,7 @@ extension LMDBReader.Transaction {
 /// A fixed pool of readers. Each has its own cache lines, and is accessed without reference counting.
 ///
 /// `@unchecked Sendable`: the pointer is constant, and its pointee is `Sendable`.
-final class LMDBReaders: @unchecked Sendable {
+final class LMDBReaderPool: @unchecked Sendable {
     /// The number of readers. If more threads read concurrently, the extra threads wait.
     static let count = 16
     /// The stride in bytes: two cache lines, because CPUs fetch them in pairs.
@@ -79,12 +79,13 @@ final class LMDBReaders: @unchecked Sendable {
     private let start: UnsafeMutableRawPointer
 
     init() {
-        start = .allocate(byteCount: LMDBReaders.count * LMDBReaders.strideBytes, alignment: LMDBReaders.strideBytes)
-        for index in 0..<LMDBReaders.count { reader(index).initialize(to: LMDBReader()) }
+        start = .allocate(
+            byteCount: LMDBReaderPool.count * LMDBReaderPool.strideBytes, alignment: LMDBReaderPool.strideBytes)
+        for index in 0..<LMDBReaderPool.count { reader(index).initialize(to: LMDBReader()) }
     }
 
     deinit {
-        for index in 0..<LMDBReaders.count { reader(index).deinitialize(count: 1) }
+        for index in 0..<LMDBReaderPool.count { reader(index).deinitialize(count: 1) }
         start.deallocate()
     }
 
@@ -92,13 +93,13 @@ final class LMDBReaders: @unchecked Sendable {
     /// - Parameter index: less than `count`.
     @inline(__always)
     func reader(_ index: Int) -> UnsafeMutablePointer<LMDBReader> {
-        (start + index * LMDBReaders.strideBytes).assumingMemoryBound(to: LMDBReader.self)
+        (start + index * LMDBReaderPool.strideBytes).assumingMemoryBound(to: LMDBReader.self)
     }
 
     /// Ends idle transactions, so that the pages of their snapshots can be reused.
-    func endIdle() {
-        for index in 0..<LMDBReaders.count {
-            _ = reader(index).pointee.transaction.withLockIfAvailable { $0.end() }
+    func endIdleTransactions() {
+        for index in 0..<LMDBReaderPool.count {
+            _ = reader(index).pointee.transaction.withLockIfAvailable { $0.releaseSnapshot() }
         }
     }
 }

@@ -39,10 +39,10 @@ struct LMDBWriter {
         case .put(let partition, let key, let record):
             try put(partition, key, record)
         case .purge(let partition, let key):
-            try LMDBLayout.withKey(partition, key.bytes) { wanted throws(LMDBError) in
-                var search = wanted
-                guard let (found, _) = try cursor.seek(notBelow: &search) else { return }
-                if found.bytes.elementsEqual(wanted.bytes) { try cursor.remove() }
+            try LMDBLayout.withKey(partition, key.bytes) { lmdbKey throws(LMDBError) in
+                var search = lmdbKey
+                guard let (found, _) = try cursor.seek(atOrAfter: &search) else { return }
+                if found.bytes.elementsEqual(lmdbKey.bytes) { try cursor.remove() }
             }
         case .metadata(let scope, let name, let value):
             try setMetadata(LMDBLayout.metadataKey(scope, name), value)
@@ -54,22 +54,22 @@ struct LMDBWriter {
     private func put(_ partition: PartitionID, _ key: Key, _ record: Record) throws(LMDBError) {
         // Space is reserved first, so that header and value are written directly into the page.
         let length = record.value?.count ?? 0
-        var space = MDB_val(mv_size: RecordHeader.length + length, mv_data: nil)
+        var reserved = MDB_val(mv_size: RecordHeader.length + length, mv_data: nil)
         let code = LMDBLayout.withKey(partition, key.bytes) { key in
-            kv_guarded_cursor_put(LMDBGuard.writeKey, cursor.handle, &key, &space, UInt32(MDB_RESERVE))
+            kv_guarded_cursor_put(LMDBGuard.writeKey, cursor.handle, &key, &reserved, UInt32(MDB_RESERVE))
         }
         try LMDBError.check(code)
-        RecordHeader(record).write(to: UnsafeMutableRawBufferPointer(start: space.mv_data, count: space.mv_size))
+        RecordHeader(record).write(to: UnsafeMutableRawBufferPointer(start: reserved.mv_data, count: reserved.mv_size))
         record.value?.withUnsafeBytes { bytes in
-            guard let from = bytes.baseAddress else { return }
-            space.mv_data?.advanced(by: RecordHeader.length).copyMemory(from: from, byteCount: length)
+            guard let source = bytes.baseAddress else { return }
+            reserved.mv_data?.advanced(by: RecordHeader.length).copyMemory(from: source, byteCount: length)
         }
     }
 
     private func setMetadata(_ key: [UInt8], _ value: [UInt8]?) throws(LMDBError) {
-        let code = key.withValue { key in
+        let code = key.withMDBValue { key in
             guard let value else { return kv_guarded_del(LMDBGuard.writeKey, transaction, database, &key) }
-            return LMDBLayout.metadataValue(value, key: Array(key.bytes)).withValue {
+            return LMDBLayout.encodeMetadata(value, key: Array(key.bytes)).withMDBValue {
                 kv_guarded_put(LMDBGuard.writeKey, transaction, database, &key, &$0)
             }
         }
@@ -79,14 +79,14 @@ struct LMDBWriter {
 
     private func wipe(_ partition: PartitionID) throws(LMDBError) {
         var found = try LMDBLayout.withKey(partition, LMDBLayout.lowestKey) { key throws(LMDBError) in
-            try cursor.seek(notBelow: &key)
+            try cursor.seek(atOrAfter: &key)
         }
         while let (key, _) = found, LMDBLayout.isKey(key, of: partition) {
             try cursor.remove()
             found = try cursor.next()
         }
-        let prefix = LMDBLayout.metadataPrefix(partition)
-        found = try prefix.withValue { key throws(LMDBError) in try cursor.seek(notBelow: &key) }
+        let prefix = LMDBLayout.partitionMetadataPrefix(partition)
+        found = try prefix.withMDBValue { key throws(LMDBError) in try cursor.seek(atOrAfter: &key) }
         while let (key, _) = found, key.bytes.starts(with: prefix) {
             try cursor.remove()
             found = try cursor.next()

@@ -131,17 +131,17 @@ private struct Partition {
     var records: [Key: Record] = [:]
 
     mutating func put(_ key: Key, _ record: Record) {
-        if records.updateValue(record, forKey: key) == nil { keys.insert(key, at: firstIndex(notBelow: key)) }
+        if records.updateValue(record, forKey: key) == nil { keys.insert(key, at: lowerBound(of: key)) }
     }
 
     mutating func purge(_ key: Key) {
-        if records.removeValue(forKey: key) != nil { keys.remove(at: firstIndex(notBelow: key)) }
+        if records.removeValue(forKey: key) != nil { keys.remove(at: lowerBound(of: key)) }
     }
 
     func page(_ request: ScanRequest) -> ScanPage {
-        var index = firstIndex(notBelow: Key(unchecked: request.prefix))
+        var index = lowerBound(of: Key(unchecked: request.prefix))
         if let after = request.after {
-            let next = firstIndex(notBelow: after)
+            let next = lowerBound(of: after)
             index = max(index, next < keys.count && keys[next] == after ? next + 1 : next)
         }
         var entries: [ScanPage.Entry] = []
@@ -161,7 +161,7 @@ private struct Partition {
         return record
     }
 
-    private func firstIndex(notBelow key: Key) -> Int {
+    private func lowerBound(of key: Key) -> Int {
         var low = 0
         var high = keys.count
         while low < high {

@@ -16,7 +16,7 @@ public final class PluginBackend: StorageBackend {
         describe: { options throws(StorageError) in
             let library = try PluginBackend.library(BackendContext(path: "", partitions: 1, options: options))
             var description = BackendDescription(durable: library.capabilities.durable)
-            if let entry = library.options { description.libraryOptions = try PluginOptions.read(entry) }
+            if let entry = library.optionsFunction { description.libraryOptions = try PluginOptions.read(entry) }
             return description
         },
         open: { context throws(StorageError) in try PluginBackend(context) })
@@ -36,7 +36,7 @@ public final class PluginBackend: StorageBackend {
     public init(_ context: BackendContext) throws(StorageError) {
         let library = try PluginBackend.library(context)
         let store = try PluginStore(library, context)
-        adapter = RecordAdapter(store, library.capabilities, context, violation: store.violation)
+        adapter = RecordAdapter(store, library.capabilities, context, violationPrefix: store.violationMessagePrefix)
     }
 
     /// The backend type that is recorded in this plugin's data directories: `plugin:` followed by the plugin's own

@@ -12,7 +12,7 @@ struct PluginLibrary: Sendable {
     let capabilities: BackendCapabilities
     let functions: Functions
     /// The function `kv_backend_options`; `nil` if the library omits it.
-    let options: PluginOptions.Entry?
+    let optionsFunction: PluginOptions.OptionsFunction?
 
     /// The function pointers of the plugin's table, all of which are non-null.
     struct Functions: Sendable {
@@ -38,15 +38,15 @@ struct PluginLibrary: Sendable {
             @convention(c) (
                 OpaquePointer?, UnsafeMutablePointer<kv_statistics>?, UnsafeMutablePointer<kv_error>?
             ) -> Int32
-        typealias End = @convention(c) (OpaquePointer?, UnsafeMutablePointer<kv_error>?) -> Int32
+        typealias Close = @convention(c) (OpaquePointer?, UnsafeMutablePointer<kv_error>?) -> Int32
 
         let open: Open
         let read: Read
         let scan: Scan
         let apply: Apply
         let statistics: Statistics
-        let close: End
-        let destroy: End
+        let close: Close
+        let destroy: Close
 
         /// Fails if a function is missing.
         init?(_ table: kv_backend_table) {
@@ -70,28 +70,33 @@ struct PluginLibrary: Sendable {
     ///   plugin or has another ABI version.
     init(_ name: String) throws(StorageError) {
         let handle = try PluginLibrary.load(name)
-        let table = try PluginLibrary.table(PluginLibrary.symbol(handle, name), name)
-        func unusable(_ what: String) -> StorageError { PluginLibrary.unusable(name, what) }
-        guard let functions = Functions(table) else { throw unusable("its table lacks a required function") }
-        guard let type = PluginText.bounded(table.type, 32), PluginText.isIdentifier(type) else {
-            throw unusable("its type is not 1 to 32 bytes of a-z0-9_")
+        let table = try PluginLibrary.readTable(PluginLibrary.findEntryPoint(handle, name), name)
+        func incompatibilityError(_ reason: String) -> StorageError { PluginLibrary.incompatibilityError(name, reason) }
+        guard let functions = Functions(table) else {
+            throw incompatibilityError("its table lacks a required function")
         }
-        let longest = table.maximum_value_length
-        guard longest >= PluginLibrary.minimumValueLimit else {
-            throw unusable(
-                "it stores values of at most \(longest) bytes; \(PluginLibrary.minimumValueLimit) are needed")
+        guard let type = PluginText.boundedString(table.type, 32), PluginText.isIdentifier(type) else {
+            throw incompatibilityError("its type is not 1 to 32 bytes of a-z0-9_")
         }
-        func has(_ flag: Int) -> Bool { table.capabilities & UInt64(flag) != 0 }
+        let maximumValueLength = table.maximum_value_length
+        guard maximumValueLength >= PluginLibrary.minimumValueLimit else {
+            throw incompatibilityError(
+                "it stores values of at most \(maximumValueLength) bytes; \(PluginLibrary.minimumValueLimit) are needed"
+            )
+        }
+        func hasCapability(_ flag: Int) -> Bool { table.capabilities & UInt64(flag) != 0 }
         self.name = name
         self.type = type
         self.functions = functions
-        options = dlsym(handle, "kv_backend_options").map { unsafeBitCast($0, to: PluginOptions.Entry.self) }
+        optionsFunction = dlsym(handle, "kv_backend_options").map {
+            unsafeBitCast($0, to: PluginOptions.OptionsFunction.self)
+        }
         var capabilities = BackendCapabilities(
-            atomicBatches: has(Int(KV_ATOMIC_BATCHES)), durable: has(Int(KV_DURABLE)),
-            orderedScan: has(Int(KV_ORDERED_SCAN)),
+            atomicBatches: hasCapability(Int(KV_ATOMIC_BATCHES)), durable: hasCapability(Int(KV_DURABLE)),
+            orderedScan: hasCapability(Int(KV_ORDERED_SCAN)),
             // To the plugin, the record's header is part of the value.
-            maximumValueLength: Int(min(longest - UInt64(RecordHeader.length), UInt64(64 << 20))))
-        capabilities.blockChecksums = has(Int(KV_BLOCK_CHECKSUMS))
+            maximumValueLength: Int(min(maximumValueLength - UInt64(RecordHeader.length), UInt64(64 << 20))))
+        capabilities.blockChecksums = hasCapability(Int(KV_BLOCK_CHECKSUMS))
         self.capabilities = capabilities
     }
 
@@ -120,30 +125,34 @@ struct PluginLibrary: Sendable {
         return handle
     }
 
-    private static func symbol(_ handle: UnsafeMutableRawPointer, _ name: String) throws(StorageError) -> Entry {
+    private static func findEntryPoint(_ handle: UnsafeMutableRawPointer, _ name: String) throws(StorageError)
+        -> EntryPoint
+    {
         guard let symbol = dlsym(handle, "kv_backend_plugin") else {
-            throw unusable(name, "it does not export kv_backend_plugin", cause: loaderMessage())
+            throw incompatibilityError(name, "it does not export kv_backend_plugin", cause: loaderMessage())
         }
-        return unsafeBitCast(symbol, to: Entry.self)
+        return unsafeBitCast(symbol, to: EntryPoint.self)
     }
 
-    private typealias Entry = @convention(c) (UInt32) -> UnsafePointer<kv_backend_table>?
+    private typealias EntryPoint = @convention(c) (UInt32) -> UnsafePointer<kv_backend_table>?
 
-    private static func table(_ entry: Entry, _ name: String) throws(StorageError) -> kv_backend_table {
-        let host = UInt32(KV_BACKEND_ABI)
-        guard let pointer = entry(host) else {
-            throw unusable(name, "it does not support ABI version \(host), which this binary requires")
+    private static func readTable(_ entry: EntryPoint, _ name: String) throws(StorageError) -> kv_backend_table {
+        let hostABI = UInt32(KV_BACKEND_ABI)
+        guard let pointer = entry(hostABI) else {
+            throw incompatibilityError(name, "it does not support ABI version \(hostABI), which this binary requires")
         }
         // In every ABI version, the table starts with its version and size. Another version's table may be shorter than
         // `kv_backend_table`.
         let raw = UnsafeRawPointer(pointer)
         let version = raw.loadUnaligned(as: UInt32.self)
-        guard version == host else {
-            throw unusable(name, "it implements ABI version \(version), but this binary requires \(host)")
+        guard version == hostABI else {
+            throw incompatibilityError(
+                name, "it implements ABI version \(version), but this binary requires \(hostABI)")
         }
         let size = Int(raw.loadUnaligned(fromByteOffset: 4, as: UInt32.self))
-        guard size >= sizeOfVersion1 else {
-            throw unusable(name, "its table has \(size) bytes, but ABI version \(host) requires \(sizeOfVersion1)")
+        guard size >= minimumTableSize else {
+            throw incompatibilityError(
+                name, "its table has \(size) bytes, but ABI version \(hostABI) requires \(minimumTableSize)")
         }
         // If the library's table is shorter, the fields that were added to the interface later remain zero.
         var table = kv_backend_table()
@@ -155,12 +164,12 @@ struct PluginLibrary: Sendable {
 
     /// The table's minimum size in bytes: four integers, two strings and seven functions. Fields that are added later
     /// come after these, and are optional for libraries of this ABI version.
-    private static let sizeOfVersion1 = 24 + 9 * MemoryLayout<UnsafeRawPointer>.size
+    private static let minimumTableSize = 24 + 9 * MemoryLayout<UnsafeRawPointer>.size
 
-    private static func unusable(_ name: String, _ what: String, cause: String = "") -> StorageError {
+    private static func incompatibilityError(_ name: String, _ reason: String, cause: String = "") -> StorageError {
         StorageError(
             .unsupported,
-            "the library is not a compatible backend plugin: \(what); build it with this version's kv_backend.h",
+            "the library is not a compatible backend plugin: \(reason); build it with this version's kv_backend.h",
             cause: cause, path: name)
     }
 

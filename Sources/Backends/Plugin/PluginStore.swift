@@ -10,17 +10,18 @@ final class PluginStore: RawStore, @unchecked Sendable {
     private let library: PluginLibrary
     private let path: String
     private let handle: OpaquePointer
+    /// The values of the secret options, which are redacted from the plugin's error messages.
     private let secrets: [String]
 
     /// - Throws: the library's error, and `.io` when it reports success without a store.
     init(_ library: PluginLibrary, _ context: BackendContext) throws(StorageError) {
-        (handle, secrets) = try PluginOpening.open(library, context)
+        (handle, secrets) = try PluginOpener.open(library, context)
         self.library = library
         path = context.path
     }
 
     /// The prefix of the error message for a result that the interface does not allow.
-    var violation: String { "the plugin \(library.type) violates the contract of a backend" }
+    var violationMessagePrefix: String { "the plugin \(library.type) violates the contract of a backend" }
 
     func read(_ mapID: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
         struct Sink { let found: (Bytes) -> Void }
@@ -71,21 +72,21 @@ final class PluginStore: RawStore, @unchecked Sendable {
     }
 
     func statistics() throws(StorageError) -> BackendStatistics {
-        var found = kv_statistics()
-        try call("cannot read statistics") { library.functions.statistics(handle, &found, $0) }
-        guard found.figure_count <= UInt32(KV_MAXIMUM_FIGURES) else {
-            throw violationError("it reported too many statistics (\(found.figure_count))")
+        var reported = kv_statistics()
+        try call("cannot read statistics") { library.functions.statistics(handle, &reported, $0) }
+        guard reported.figure_count <= UInt32(KV_MAXIMUM_FIGURES) else {
+            throw violationError("it reported too many statistics (\(reported.figure_count))")
         }
-        let details = withUnsafeBytes(of: found.figures) { bytes in
-            bytes.bindMemory(to: kv_figure.self).prefix(Int(found.figure_count)).map {
-                (name: PluginText.field($0.name), value: $0.value)
+        let details = withUnsafeBytes(of: reported.figures) { bytes in
+            bytes.bindMemory(to: kv_figure.self).prefix(Int(reported.figure_count)).map {
+                (name: PluginText.fixedSizeString($0.name), value: $0.value)
             }
         }
         guard details.allSatisfy({ PluginText.isIdentifier($0.name) }) else {
             throw violationError("the name of a statistic does not consist of a-z0-9_")
         }
         return BackendStatistics(
-            keys: found.keys, bytesOnDisk: found.bytes_on_disk, bytesFree: 0, details: details,
+            keys: reported.keys, bytesOnDisk: reported.bytes_on_disk, bytesFree: 0, details: details,
             bytesReusable: details.first { $0.name == "reusable_bytes" }?.value ?? 0)
     }
 
@@ -104,8 +105,8 @@ final class PluginStore: RawStore, @unchecked Sendable {
             secrets)
     }
 
-    private func violationError(_ what: String) -> StorageError {
-        StorageError(.io, "\(violation): \(what); report this to its author", path: path)
+    private func violationError(_ detail: String) -> StorageError {
+        StorageError(.io, "\(violationMessagePrefix): \(detail); report this to its author", path: path)
     }
 }
 

@@ -4,17 +4,17 @@ import KVProtocols
 /// Reads strings from a plugin without reading past their buffers. Such a string may lack a terminating NUL, and has no
 /// known encoding.
 enum PluginText {
-    /// The string at `pointer`, if it has a terminating NUL after at most `longest` bytes.
-    static func bounded(_ pointer: UnsafePointer<CChar>?, _ longest: Int) -> String? {
+    /// The string at `pointer`, if it has a terminating NUL after at most `maximumLength` bytes.
+    static func boundedString(_ pointer: UnsafePointer<CChar>?, _ maximumLength: Int) -> String? {
         guard let pointer else { return nil }
         var count = 0
-        while count <= longest, pointer[count] != 0 { count += 1 }
-        guard count <= longest else { return nil }
+        while count <= maximumLength, pointer[count] != 0 { count += 1 }
+        guard count <= maximumLength else { return nil }
         return printable(UnsafeRawBufferPointer(start: pointer, count: count))
     }
 
     /// The string in a fixed-size field, up to a NUL or the end of the field.
-    static func field<Field>(_ field: Field) -> String {
+    static func fixedSizeString<Field>(_ field: Field) -> String {
         withUnsafeBytes(of: field) { printable($0) }
     }
 
@@ -36,7 +36,7 @@ enum PluginText {
 extension StorageError {
     /// Converts a plugin's error. A code that the interface does not define is treated as `.io`.
     init(pluginCode code: Int32, _ error: kv_error, action: String, type: String, path: String) {
-        let known: Code? =
+        let knownCode: Code? =
             switch Int(code) {
             case Int(KV_FULL): .full
             case Int(KV_READ_ONLY): .readOnly
@@ -49,11 +49,11 @@ extension StorageError {
             case Int(KV_IO), Int(KV_UNAVAILABLE): .io
             default: nil
             }
-        let text = PluginText.field(error.message)
-        let cause = PluginText.field(error.cause)
+        let text = PluginText.fixedSizeString(error.message)
+        let cause = PluginText.fixedSizeString(error.cause)
         self.init(
-            known ?? .io, "the plugin \(type): \(action): \(text.isEmpty ? "no reason given" : text)",
-            cause: known == nil ? "unknown code \(code)\(cause.isEmpty ? "" : ", \(cause)")" : cause, path: path)
+            knownCode ?? .io, "the plugin \(type): \(action): \(text.isEmpty ? "no reason given" : text)",
+            cause: knownCode == nil ? "unknown code \(code)\(cause.isEmpty ? "" : ", \(cause)")" : cause, path: path)
         isTemporary = code == Int32(KV_UNAVAILABLE)
     }
 }

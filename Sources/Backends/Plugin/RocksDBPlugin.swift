@@ -31,15 +31,15 @@ public enum RocksDBPlugin {
     /// - Parameter binary: an absolute path without symbolic links.
     public static func directories(binary: String?) -> [String] {
         let parts = binary?.split(separator: "/") ?? []
-        func above(_ levels: Int, _ name: String) -> String {
+        func pathFromAncestor(_ levels: Int, _ name: String) -> String {
             "/" + (parts.dropLast(levels) + [name[...]]).joined(separator: "/")
         }
-        var own: [String] = []
+        var nearBinary: [String] = []
         // Only these two layouts are trusted. For a binary in any other location, such as /tmp/x/kv, the directories
         // relative to it could belong to another user.
-        if parts.dropLast().last == "bin" { own.append(above(2, "lib/kvstore")) }
-        if parts.dropLast(3).last == ".build" { own.append(above(3, "plugins")) }
-        return own + ["/usr/local/lib/kvstore", "/usr/lib/kvstore"].filter { !own.contains($0) }
+        if parts.dropLast().last == "bin" { nearBinary.append(pathFromAncestor(2, "lib/kvstore")) }
+        if parts.dropLast(3).last == ".build" { nearBinary.append(pathFromAncestor(3, "plugins")) }
+        return nearBinary + ["/usr/local/lib/kvstore", "/usr/lib/kvstore"].filter { !nearBinary.contains($0) }
     }
 
     /// The entry for the registry. Its `open` and `describe` throw `.unsupported` if the library is not installed.

@@ -81,14 +81,14 @@ public enum BackendRegistry {
         type: String, in list: [BackendFactory] = standard
     ) throws(StorageError) -> BackendFactory {
         if let found = list.first(where: { $0.type == type }) { return found }
-        let known = list.map(\.type).joined(separator: ", ")
+        let availableTypes = list.map(\.type).joined(separator: ", ")
         if let trait = traits[type] {
             throw StorageError(
                 .unsupported,
                 "the backend \"\(type)\" was not compiled in; build with --traits \(trait), or use one of: "
-                    + known)
+                    + availableTypes)
         }
-        throw StorageError(.invalid, "there is no backend \"\(type)\"; use one of: \(known)")
+        throw StorageError(.invalid, "there is no backend \"\(type)\"; use one of: \(availableTypes)")
     }
 
     /// Opens `context.path` with the backend `type`, after checking the names of its options. A plugin checks its own
@@ -99,13 +99,13 @@ public enum BackendRegistry {
     ) throws(StorageError) -> any StorageBackend {
         let factory = try factory(type: type, in: list)
         let acceptsAnyOption = factory.loadsLibrary
-        let unknown = context.options.keys.filter { !acceptsAnyOption && !factory.options.contains($0) }.sorted()
-        guard unknown.isEmpty else {
+        let unknownOptions = context.options.keys.filter { !acceptsAnyOption && !factory.options.contains($0) }.sorted()
+        guard unknownOptions.isEmpty else {
             let known =
                 factory.options.isEmpty
                 ? "it takes no options" : "valid options: " + factory.options.joined(separator: ", ")
             throw StorageError(
-                .invalid, "the backend \"\(type)\" has no option \(unknown.joined(separator: ", ")); \(known)")
+                .invalid, "the backend \"\(type)\" has no option \(unknownOptions.joined(separator: ", ")); \(known)")
         }
         return try splittingLongValues(factory.open(context), context)
     }
@@ -117,7 +117,7 @@ public enum BackendRegistry {
             // A store that already has split values needs the wrapper even if the backend's limit is now high enough,
             // as it may be in a newer build of a plugin.
             let hasSplitValues = try FolderMarker.hasSplitValues(context.path)
-            guard hasSplitValues || backend.capabilities.maximumValueLength < SplittingBackend.longestValue else {
+            guard hasSplitValues || backend.capabilities.maximumValueLength < SplittingBackend.maximumValueLength else {
                 return backend
             }
             return try SplittingBackend(backend, partitions: context.partitions, wasSplitBefore: hasSplitValues) {

@@ -8,10 +8,10 @@ import KVSystem
 /// would start empty although its data is still there.
 public enum FolderMarker {
     static let fileName = ".backend-type"
-    private static let format = 1
+    private static let baseFormat = 1
     /// The marker format for a store in which `SplittingBackend` has split long values into parts. A release before
     /// 0.4.0 would return the stubs that replace such values to clients, so it must reject the directory.
-    private static let splitFormat = 2
+    private static let splitValuesFormat = 2
 
     /// Wraps `factory`, so that `open` first checks the directory's marker, or writes one if it is missing.
     ///
@@ -42,24 +42,24 @@ public enum FolderMarker {
     /// The backend type in the directory's marker; `nil` if there is no marker.
     /// - Throws: `.foreign` if the marker can't be parsed, `.io` if it can't be read.
     public static func type(of directory: String) throws(StorageError) -> String? {
-        try contents(directory)?.type
+        try readMarker(directory)?.type
     }
 
     /// The number of partitions that the directory was created for; `nil` if there is no marker.
     /// - Throws: the same errors as `type(of:)`.
     public static func partitions(of directory: String) throws(StorageError) -> Int? {
-        try contents(directory)?.partitions
+        try readMarker(directory)?.partitions
     }
 
     static func hasSplitValues(_ directory: String) throws(StorageError) -> Bool {
-        try contents(directory)?.format == splitFormat
+        try readMarker(directory)?.format == splitValuesFormat
     }
 
     /// Durably records in the marker that the store contains split values. Does nothing in a directory without a
     /// marker.
     static func recordSplitValues(in directory: String) throws(StorageError) {
-        guard let found = try contents(directory) else { return }
-        try write(format: splitFormat, type: found.type, partitions: found.partitions, in: directory)
+        guard let found = try readMarker(directory) else { return }
+        try write(format: splitValuesFormat, type: found.type, partitions: found.partitions, in: directory)
     }
 
     private static func write(format: Int, type: String, partitions: Int, in directory: String) throws(StorageError) {
@@ -68,8 +68,8 @@ public enum FolderMarker {
     }
 
     private static func check(directory: String, type: String, partitions: Int) throws(StorageError) {
-        guard let found = try contents(directory), try !isEmpty(directory) else {
-            return try write(format: format, type: type, partitions: partitions, in: directory)
+        guard let found = try readMarker(directory), try !isEmpty(directory) else {
+            return try write(format: baseFormat, type: type, partitions: partitions, in: directory)
         }
         guard found.type == type else {
             throw StorageError(
@@ -89,25 +89,25 @@ public enum FolderMarker {
         }
     }
 
-    private static func contents(_ directory: String) throws(StorageError) -> (
+    private static func readMarker(_ directory: String) throws(StorageError) -> (
         format: Int, type: String, partitions: Int
     )? {
         let path = "\(directory)/\(fileName)"
         let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
         guard descriptor >= 0 else {
             if errno == ENOENT { return nil }
-            throw failure("cannot read the directory's marker file", path)
+            throw errorFromErrno("cannot read the directory's marker file", path)
         }
         defer { close(descriptor) }
         var buffer = [UInt8](repeating: 0, count: 256)
         let count = read(descriptor, &buffer, buffer.count)
-        guard count >= 0 else { throw failure("cannot read the directory's marker file", path) }
+        guard count >= 0 else { throw errorFromErrno("cannot read the directory's marker file", path) }
         var fields: [Substring: Substring] = [:]
         for line in String(decoding: buffer[..<count], as: UTF8.self).split(separator: "\n") {
             let parts = line.split(separator: " ", maxSplits: 1)
             if parts.count == 2 { fields[parts[0]] = parts[1] }
         }
-        guard let found = [format, splitFormat].first(where: { fields["format"] == "\($0)" }),
+        guard let found = [baseFormat, splitValuesFormat].first(where: { fields["format"] == "\($0)" }),
             let type = fields["type"], let partitions = fields["partitions"].flatMap({ Int($0) })
         else {
             throw StorageError(
@@ -124,13 +124,13 @@ public enum FolderMarker {
     /// Whether the directory holds no backend data: nothing but the marker, `lost+found`, and the node's `.kv` entries.
     /// - Throws: if the directory can't be listed, because its content is then unknown.
     private static func isEmpty(_ directory: String) throws(StorageError) -> Bool {
-        guard let stream = opendir(directory) else { throw failure("cannot list the directory", directory) }
+        guard let stream = opendir(directory) else { throw errorFromErrno("cannot list the directory", directory) }
         defer { closedir(stream) }
         while true {
             // `readdir` leaves `errno` at 0 at the end of the directory.
             errno = 0
             guard let entry = readdir(stream) else {
-                guard errno == 0 else { throw failure("cannot list the directory", directory) }
+                guard errno == 0 else { throw errorFromErrno("cannot list the directory", directory) }
                 return true
             }
             let name = withUnsafeBytes(of: &entry.pointee.d_name) {
@@ -142,7 +142,7 @@ public enum FolderMarker {
         }
     }
 
-    private static func failure(_ action: String, _ path: String) -> StorageError {
+    private static func errorFromErrno(_ action: String, _ path: String) -> StorageError {
         let cause = String(cString: strerror(errno))
         switch errno {
         case EROFS, EACCES, EPERM:

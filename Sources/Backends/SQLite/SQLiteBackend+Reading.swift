@@ -6,7 +6,7 @@ extension SQLiteBackend {
     public func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         try find(.read, partition, key) { row throws(StorageError) in
             guard let record = row.verifiedRecord(of: key, value: 5, isTombstone: row.isNull(5)) else {
-                throw corruption("a record of partition \(partition)")
+                throw corruptionError("a record of partition \(partition)")
             }
             return record
         }
@@ -16,26 +16,26 @@ extension SQLiteBackend {
     public func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
         try find(.readVersion, partition, key) { row throws(StorageError) in
             guard let header = row.header(isTombstone: true) else {
-                throw corruption("a record of partition \(partition)")
+                throw corruptionError("a record of partition \(partition)")
             }
             return header.version
         }
     }
 
-    private func corruption(_ what: String) -> StorageError {
-        StorageError(.damaged, "\(what) fails verification; it must be repaired from another replica", path: file)
+    private func corruptionError(_ subject: String) -> StorageError {
+        StorageError(.damaged, "\(subject) fails verification; it must be repaired from another replica", path: file)
     }
 
     private func find<Result: Sendable>(
-        _ wanted: SQLiteSchema.Query, _ partition: PartitionID, _ key: Key,
+        _ queryKind: SQLiteSchema.Query, _ partition: PartitionID, _ key: Key,
         _ body: (SQLiteStatement) throws(StorageError) -> Result
     ) throws(StorageError) -> Result? {
         try key.bytes.withUnsafeBufferPointer { bytes throws(StorageError) in
-            try query(wanted) { statement throws(SQLiteError) in
+            try query(queryKind) { statement throws(SQLiteError) in
                 try statement.bind(1, Int64(partition.rawValue))
                 try statement.bind(2, borrowing: bytes)
             } rows: { statement throws(StorageError) in
-                try row(of: statement) ? body(statement) : nil
+                try stepToNextRow(of: statement) ? body(statement) : nil
             }
         }
     }
@@ -43,17 +43,17 @@ extension SQLiteBackend {
     /// See `StorageBackend.scan`. O(log n + limit).
     public func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
         let after = request.after.flatMap { $0.bytes.lexicographicallyPrecedes(request.prefix) ? nil : $0.bytes }
-        let wanted = SQLiteSchema.Query.scan(values: request.values, inclusive: after == nil)
-        return try query(wanted) { statement throws(SQLiteError) in
+        let queryKind = SQLiteSchema.Query.scan(values: request.values, inclusive: after == nil)
+        return try query(queryKind) { statement throws(SQLiteError) in
             try statement.bind(1, Int64(request.partition.rawValue))
             try statement.bind(2, text: after ?? request.prefix)
         } rows: { statement throws(StorageError) in
             var entries: [ScanPage.Entry] = []
             var bytes = 0
-            while try row(of: statement) {
+            while try stepToNextRow(of: statement) {
                 let key = Key(unchecked: statement.bytes(6))
                 guard key.hasPrefix(request.prefix) else { break }
-                guard entries.count < max(request.limit, 1), bytes < SQLiteBackend.pageBytes else {
+                guard entries.count < max(request.limit, 1), bytes < SQLiteBackend.maximumScanPageBytes else {
                     return ScanPage(entries: entries, isLast: false)
                 }
                 let isTombstone = statement.integer(5) != 0
@@ -71,19 +71,20 @@ extension SQLiteBackend {
     /// See `StorageBackend.metadata`. O(log n).
     public func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]? {
         try query(.metadata) { statement throws(SQLiteError) in
-            try statement.bind(1, SQLiteSchema.number(scope))
+            try statement.bind(1, SQLiteSchema.partitionColumnValue(scope))
             try statement.bind(2, text: Array(name.utf8))
         } rows: { statement throws(StorageError) in
-            guard try row(of: statement) else { return nil }
+            guard try stepToNextRow(of: statement) else { return nil }
             let value = statement.bytes(1)
             guard statement.integer(0) == Int64(SQLiteSchema.metadataChecksum(scope, name, value)) else {
-                throw corruption("metadata \(name)")
+                throw corruptionError("metadata \(name)")
             }
             return value
         }
     }
 
-    func row(of statement: SQLiteStatement) throws(StorageError) -> Bool {
+    /// Steps the statement, and returns whether it produced a row.
+    func stepToNextRow(of statement: SQLiteStatement) throws(StorageError) -> Bool {
         do throws(SQLiteError) {
             return try statement.step()
         } catch {

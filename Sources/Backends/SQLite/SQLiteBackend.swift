@@ -11,9 +11,9 @@ import Glibc
 /// its fsync. One connection writes and checkpoints. A few read-only connections serve reads, which see the state
 /// before or after a batch and don't wait for the batch.
 ///
-/// Opening first makes the log of an earlier process durable (`SQLiteWriter.rewriteLog`), because that log may not have
-/// reached the disk. While another program, such as a shell, has a write transaction open, opening and `apply` wait
-/// briefly and then throw `.inUse`. Nothing was written in that case, and the call may be retried.
+/// Opening first makes the log of an earlier process durable (`SQLiteWriter.makeLogDurable`), because that log may not
+/// have reached the disk. While another program, such as a shell, has a write transaction open, opening and `apply`
+/// wait briefly and then throw `.inUse`. Nothing was written in that case, and the call may be retried.
 public final class SQLiteBackend: StorageBackend {
     /// The entry for the registry: type `sqlite`, option `readers`.
     public static let factory = BackendFactory(
@@ -31,16 +31,18 @@ public final class SQLiteBackend: StorageBackend {
         atomicBatches: true, durable: true, orderedScan: true)
 
     /// A page of a scan ends after this many bytes of values, so that read transactions stay short.
-    static let pageBytes = 16 << 20
+    static let maximumScanPageBytes = 16 << 20
 
     /// The maximum size, in bytes, of a store that is migrated to a newer format in place. The migration blocks writes
     /// for a fraction of a second.
     private static let maximumMigrationBytes: UInt64 = 8 << 20
 
     private let partitions: Int
+    /// The path of the data directory.
     let path: String
+    /// The path of the database file.
     let file: String
-    let identities: SQLiteFileIdentities
+    let fileIdentities: SQLiteFileIdentities
     /// The write connection; `nil` once the backend is closed.
     private let writer: Mutex<SQLiteWriter?>
     private let readers: [SQLiteReader]
@@ -50,7 +52,7 @@ public final class SQLiteBackend: StorageBackend {
     let isLogPinned = Atomic<Bool>(false)
     /// Whether the cluster version permits a newer format than the store has.
     private let isFormatOutdated: Atomic<Bool>
-    private let advice = SQLiteMigrationAdvice()
+    private let migrationAdvice = SQLiteMigrationAdvice()
 
     /// Opens the database in the directory, or creates it.
     /// - Throws: `.damaged`, `.foreign`, `.readOnly`, `.full`, `.inUse`, `.invalid` for an invalid option, `.io`.
@@ -68,15 +70,15 @@ public final class SQLiteBackend: StorageBackend {
         } catch {
             throw error.storageError("cannot open the database", path: file)
         }
-        let permitted = SQLiteFormat(level: context.level)
-        try SQLiteSchema.prepare(opened.connection, new: permitted, path: file)
+        let permittedFormat = SQLiteFormat(level: context.level)
+        try SQLiteSchema.prepare(opened.connection, new: permittedFormat, path: file)
         let format = opened.connection.format
-        isFormatOutdated = Atomic(format.rawValue < permitted.rawValue)
-        try opened.rewriteLog(of: file)
+        isFormatOutdated = Atomic(format.rawValue < permittedFormat.rawValue)
+        try opened.makeLogDurable(of: file)
         try opened.requireNotTruncated(file)
         try opened.requireConsistentPages(file)
         try SQLiteFiles.sync(path)
-        identities = try SQLiteFileIdentities(database: file)
+        fileIdentities = try SQLiteFileIdentities(database: file)
         writer = Mutex(opened)
         readers = (0..<readerCount).map { _ in SQLiteReader() }
         for reader in readers {
@@ -100,32 +102,32 @@ public final class SQLiteBackend: StorageBackend {
     /// preferred reader. A thread always prefers the same reader, because that reader's cache holds the pages that the
     /// thread read before.
     func query<Result: Sendable>(
-        _ wanted: SQLiteSchema.Query, bind: (SQLiteStatement) throws(SQLiteError) -> Void,
+        _ queryKind: SQLiteSchema.Query, bind: (SQLiteStatement) throws(SQLiteError) -> Void,
         rows: (SQLiteStatement) throws(StorageError) -> Result
     ) throws(StorageError) -> Result {
-        try checkPoison()
+        try requireNotPoisoned()
         let first = SQLiteBackend.threadHash % readers.count
         for offset in 0..<readers.count {
             let reader = readers[(first &+ offset) % readers.count]
             let result = try reader.connection.withLockIfAvailable { connection throws(StorageError) in
-                try run(wanted, on: connection, bind, rows)
+                try run(queryKind, on: connection, bind, rows)
             }
             if let result { return result }
         }
         return try readers[first % readers.count].connection.withLock { connection throws(StorageError) in
-            try run(wanted, on: connection, bind, rows)
+            try run(queryKind, on: connection, bind, rows)
         }
     }
 
     private func run<Result: Sendable>(
-        _ wanted: SQLiteSchema.Query, on connection: SQLiteConnection?,
+        _ queryKind: SQLiteSchema.Query, on connection: SQLiteConnection?,
         _ bind: (SQLiteStatement) throws(SQLiteError) -> Void,
         _ rows: (SQLiteStatement) throws(StorageError) -> Result
     ) throws(StorageError) -> Result {
-        guard let connection else { throw closed }
+        guard let connection else { throw closedError }
         let statement: SQLiteStatement
         do throws(SQLiteError) {
-            statement = try connection.statement(wanted)
+            statement = try connection.statement(queryKind)
             try bind(statement)
         } catch {
             throw error.storageError("cannot read the database", path: file)
@@ -134,9 +136,9 @@ public final class SQLiteBackend: StorageBackend {
         return try rows(statement)
     }
 
-    private var closed: StorageError { StorageError(.closed, "the sqlite backend is closed", path: file) }
+    private var closedError: StorageError { StorageError(.closed, "the sqlite backend is closed", path: file) }
 
-    private func checkPoison() throws(StorageError) {
+    private func requireNotPoisoned() throws(StorageError) {
         guard !isPoisoned.load(ordering: .relaxed) else {
             throw StorageError(
                 .poisoned, "an earlier commit failed; restart the node to reopen the backend", path: file)
@@ -149,7 +151,7 @@ public final class SQLiteBackend: StorageBackend {
     public func apply(_ batch: [StorageOperation]) throws(StorageError) {
         try StorageOperation.validate(
             batch, partitions: partitions, maximumValueLength: capabilities.maximumValueLength)
-        try checkPoison()
+        try requireNotPoisoned()
         try withWriter { writer throws(StorageError) in
             guard !batch.isEmpty else { return }
             do throws(SQLiteWriter.Failure) {
@@ -161,7 +163,7 @@ public final class SQLiteBackend: StorageBackend {
                 }
             }
             try checkpoint(writer)
-            try identities.requireUnchanged()
+            try fileIdentities.requireUnchanged()
         }
     }
 
@@ -183,22 +185,22 @@ public final class SQLiteBackend: StorageBackend {
     /// - The disk has less free space than the log occupies. The log keeps the space that it once needed, up to
     ///   `journal_size_limit`, so it is truncated to release that space for values.
     func checkpointIfNeeded() throws(StorageError) {
-        let isLowOnSpace = try SQLiteFiles.size(of: "\(file)-wal") > SQLiteFiles.free(at: path)
+        let isLowOnSpace = try SQLiteFiles.diskUsage(of: "\(file)-wal") > SQLiteFiles.freeBytes(at: path)
         guard isLowOnSpace || isLogPinned.load(ordering: .relaxed) else { return }
         try writer.withLockIfAvailable { writer throws(StorageError) in
             // After a failed sync, it is unknown which parts of the log are on disk, so the log must not be
             // checkpointed into the database.
-            try checkPoison()
+            try requireNotPoisoned()
             if let writer { try checkpoint(writer, truncates: isLowOnSpace) }
         }
     }
 
-    private func poison(_ what: String, _ error: SQLiteError) -> StorageError {
+    private func poison(_ failure: String, _ error: SQLiteError) -> StorageError {
         // Corruption does not poison the backend: no sync has failed, so intact records stay readable.
-        if error.isCorruption { return error.storageError(what, path: file) }
+        if error.isCorruption { return error.storageError(failure, path: file) }
         isPoisoned.store(true, ordering: .relaxed)
         return StorageError(
-            .poisoned, "\(what), so the batch may or may not be on disk; check the disk, then restart the node",
+            .poisoned, "\(failure), so the batch may or may not be on disk; check the disk, then restart the node",
             cause: error.cause, path: file)
     }
 
@@ -206,7 +208,7 @@ public final class SQLiteBackend: StorageBackend {
         _ body: (SQLiteWriter) throws(StorageError) -> Result
     ) throws(StorageError) -> Result {
         try writer.withLock { writer throws(StorageError) in
-            guard let writer else { throw closed }
+            guard let writer else { throw closedError }
             return try body(writer)
         }
     }
@@ -226,7 +228,7 @@ public final class SQLiteBackend: StorageBackend {
 
     /// Closes and removes the database and its side files.
     public func destroy() throws(StorageError) {
-        try checkPoison()
+        try requireNotPoisoned()
         try withWriter { _ throws(StorageError) in }
         try close()
         try SQLiteFiles.remove(file)
@@ -238,7 +240,7 @@ extension SQLiteBackend: UpgradableBackend {
     /// continue. The migration is skipped if the store is large. It is also skipped if the disk has no space for the
     /// copy, because an error would block the deletions that free space.
     package func permitFormats(of level: Int) throws(StorageError) {
-        try checkPoison()
+        try requireNotPoisoned()
         try withWriter { writer throws(StorageError) in
             let format = SQLiteFormat(level: level)
             guard writer.connection.format.rawValue < format.rawValue else { return }
@@ -246,7 +248,7 @@ extension SQLiteBackend: UpgradableBackend {
             // The migration needs extra space, because the copy of the table is written to the log and then to the
             // database.
             let bytes = try usedBytes()
-            guard bytes <= SQLiteBackend.maximumMigrationBytes, try SQLiteFiles.free(at: path) >= 3 * bytes else {
+            guard bytes <= SQLiteBackend.maximumMigrationBytes, try SQLiteFiles.freeBytes(at: path) >= 3 * bytes else {
                 return
             }
             do throws(SQLiteWriter.Failure) {
@@ -261,7 +263,7 @@ extension SQLiteBackend: UpgradableBackend {
             isFormatOutdated.store(false, ordering: .relaxed)
             for reader in readers { reader.connection.withLock { $0?.format = format } }
             try checkpoint(writer)
-            try identities.requireUnchanged()
+            try fileIdentities.requireUnchanged()
         }
     }
 
@@ -269,7 +271,7 @@ extension SQLiteBackend: UpgradableBackend {
     /// `statistics` to report.
     package var gainsFromMigration: Bool {
         guard isFormatOutdated.load(ordering: .relaxed), let bytes = try? usedBytes() else { return false }
-        return advice.gains(bytes: bytes) { try? number(.overflowPercent) }
+        return migrationAdvice.gainsFromMigration(bytes: bytes) { try? queryNumber(.overflowPercent) }
     }
 }
 #endif

@@ -18,7 +18,7 @@ final class SQLiteConnection: @unchecked Sendable {
 
     let handle: OpaquePointer
     /// The I/O methods that replace SQLite's own for this connection. They must outlive the connection.
-    private let methods: UnsafeMutableRawPointer?
+    private let ioMethods: UnsafeMutableRawPointer?
     /// The cached statements, indexed by the query's raw value and prepared on first use.
     private var statements = [SQLiteStatement?](repeating: nil, count: SQLiteSchema.Query.allCases.count)
     /// The database's format, which selects the SQL of the statements. The statements for `.keyTree` are valid in both
@@ -52,7 +52,7 @@ final class SQLiteConnection: @unchecked Sendable {
         }
         handle = opened
         // Only the write connection extends the WAL index.
-        methods = if case .writing = mode { kv_require_index_room(opened) } else { nil }
+        ioMethods = if case .writing = mode { kv_require_index_room(opened) } else { nil }
         sqlite3_extended_result_codes(handle, 1)
         setBusyTimeout(milliseconds: 5000)
     }
@@ -71,7 +71,7 @@ final class SQLiteConnection: @unchecked Sendable {
         for statement in statements { statement?.finalize() }
         statements = []
         sqlite3_close_v2(handle)
-        free(methods)
+        free(ioMethods)
     }
 
     /// Throws unless `code` means success, a row, or the end of rows.
@@ -89,8 +89,8 @@ final class SQLiteConnection: @unchecked Sendable {
     /// The prepared statement for a query, which is cached.
     @inline(__always)
     func statement(_ query: SQLiteSchema.Query) throws(SQLiteError) -> SQLiteStatement {
-        if let known = statements[query.rawValue] { return known }
-        let prepared = try prepare(query.text(in: format))
+        if let cached = statements[query.rawValue] { return cached }
+        let prepared = try prepare(query.sql(in: format))
         statements[query.rawValue] = prepared
         return prepared
     }
@@ -103,14 +103,14 @@ final class SQLiteConnection: @unchecked Sendable {
     }
 
     /// The first column of the first row as a string; `nil` if there is no row.
-    func text(_ sql: String) throws(SQLiteError) -> String? {
+    func queryText(_ sql: String) throws(SQLiteError) -> String? {
         let query = try prepare(sql)
         defer { query.finalize() }
         return try query.step() ? String(decoding: query.borrowedBytes(0), as: UTF8.self) : nil
     }
 
     /// The first column of the first row as an integer; 0 if there is no row.
-    func integer(_ sql: String) throws(SQLiteError) -> Int64 {
+    func queryInteger(_ sql: String) throws(SQLiteError) -> Int64 {
         let query = try prepare(sql)
         defer { query.finalize() }
         return try query.step() ? query.integer(0) : 0

@@ -15,7 +15,7 @@ struct SQLiteError: Error {
         self.code = code
         // SQLite keeps the last `errno` even after an error of another kind, so use it only for I/O errors.
         let isSystemError = [SQLITE_IOERR, SQLITE_CANTOPEN].contains(code & 0xFF)
-        let logErrno = connection.map { code == SQLiteError.failedWrite ? kv_log_errno($0) : 0 } ?? 0
+        let logErrno = connection.map { code == SQLiteError.failedWriteCode ? kv_log_errno($0) : 0 } ?? 0
         systemErrno = connection.map { logErrno == 0 && isSystemError ? sqlite3_system_errno($0) : logErrno } ?? 0
         message = connection.map { String(cString: sqlite3_errmsg($0)) } ?? String(cString: sqlite3_errstr(code))
     }
@@ -26,23 +26,23 @@ struct SQLiteError: Error {
     var cause: String { "\(message) (\(code)\(systemErrno == 0 ? "" : ", errno \(systemErrno)"))" }
 
     /// `SQLITE_IOERR_SHMSIZE`, a macro that Swift can't import: there is no space to grow the WAL index.
-    private static let noSpaceForIndex = SQLITE_IOERR | 19 << 8
+    private static let noSpaceForIndexCode = SQLITE_IOERR | 19 << 8
     /// `SQLITE_IOERR_SHMMAP`, which Swift can't import either.
-    private static let failedMap = SQLITE_IOERR | 21 << 8
+    private static let failedMapCode = SQLITE_IOERR | 21 << 8
     /// `SQLITE_IOERR_FSYNC`, which Swift can't import either.
-    private static let failedSync = SQLITE_IOERR | 4 << 8
+    private static let failedSyncCode = SQLITE_IOERR | 4 << 8
 
     /// `SQLITE_IOERR_WRITE`, which Swift can't import either.
-    private static let failedWrite = SQLITE_IOERR | 3 << 8
+    private static let failedWriteCode = SQLITE_IOERR | 3 << 8
 
     /// Whether a sync failed, so that the state of earlier writes is unknown.
-    var isFailedSync: Bool { code == SQLiteError.failedSync }
+    var isFailedSync: Bool { code == SQLiteError.failedSyncCode }
 
     /// Whether space has run out. SQLite has a code only for a full disk. It reports an exhausted quota, a lack of
     /// inodes and a file size limit as system errors.
     var isDiskFull: Bool {
         if isFailedSync { return false }
-        return primaryCode == SQLITE_FULL || code == SQLiteError.noSpaceForIndex
+        return primaryCode == SQLITE_FULL || code == SQLiteError.noSpaceForIndexCode
             || [ENOSPC, EDQUOT, EFBIG].contains(systemErrno)
     }
 
@@ -92,8 +92,8 @@ struct SQLiteError: Error {
                 \(action): another process, such as a sqlite3 shell, has an open transaction on the database; run \
                 COMMIT or ROLLBACK there, or stop that process
                 """, cause: cause, path: path)
-        case _ where code == SQLiteError.failedMap && systemErrno != ENOMEM:
-            return .noSharedMaps(cause: cause, path: path)
+        case _ where code == SQLiteError.failedMapCode && systemErrno != ENOMEM:
+            return .sharedMappingUnsupported(cause: cause, path: path)
         case SQLITE_TOOBIG:
             return StorageError(.invalid, "\(action): a value is too long for SQLite", cause: cause, path: path)
         default:

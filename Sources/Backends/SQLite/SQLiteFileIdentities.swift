@@ -13,7 +13,7 @@ struct SQLiteFileIdentities {
         for path in [file, "\(file)-wal"] {
             var status = stat()
             guard stat(path, &status) == 0 else {
-                throw SQLiteFiles.failure(errno, "cannot open the database", path: path)
+                throw SQLiteFiles.systemError(errno, "cannot open the database", path: path)
             }
             inodes.append((path, status.st_ino))
         }

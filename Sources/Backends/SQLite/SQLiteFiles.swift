@@ -13,13 +13,13 @@ enum SQLiteFiles {
             close(descriptor)
             return
         }
-        throw failure(errno, "cannot create the database", path: file)
+        throw systemError(errno, "cannot create the database", path: file)
     }
 
     /// Converts the error of a failed system call to the error that the backend contract specifies.
-    static func failure(_ number: Int32, _ action: String, path: String) -> StorageError {
-        let cause = String(cString: strerror(number))
-        switch number {
+    static func systemError(_ code: Int32, _ action: String, path: String) -> StorageError {
+        let cause = String(cString: strerror(code))
+        switch code {
         case EROFS, EACCES, EPERM:
             return StorageError(
                 .readOnly, "\(action): the directory is not writable; check its owner, mode and mount options",
@@ -48,7 +48,7 @@ enum SQLiteFiles {
         let descriptor = open(path, flags | O_NOFOLLOW | O_CLOEXEC)
         defer { if descriptor >= 0 { close(descriptor) } }
         guard descriptor >= 0, fsync(descriptor) == 0 else {
-            throw failure(errno, "cannot sync the directory's contents", path: path)
+            throw systemError(errno, "cannot sync the directory's contents", path: path)
         }
     }
 
@@ -56,32 +56,32 @@ enum SQLiteFiles {
     /// ensure that there is no concurrent writer.
     static func rewrite(_ path: String) throws(StorageError) {
         let descriptor = open(path, O_RDWR | O_NOFOLLOW | O_CLOEXEC)
-        guard descriptor >= 0 else { throw failure(errno, "cannot open the write-ahead log", path: path) }
+        guard descriptor >= 0 else { throw systemError(errno, "cannot open the write-ahead log", path: path) }
         defer { close(descriptor) }
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 4096)
         defer { buffer.deallocate() }
         var offset: off_t = 0
         while true {
             let count = pread(descriptor, buffer.baseAddress, buffer.count, offset)
-            guard count >= 0 else { throw failure(errno, "cannot read the write-ahead log", path: path) }
+            guard count >= 0 else { throw systemError(errno, "cannot read the write-ahead log", path: path) }
             if count == 0 { return }
             let written = pwrite(descriptor, buffer.baseAddress, count, offset)
-            guard written > 0 else { throw failure(errno, "cannot rewrite the write-ahead log", path: path) }
+            guard written > 0 else { throw systemError(errno, "cannot rewrite the write-ahead log", path: path) }
             offset += off_t(written)
         }
     }
 
     /// The space that the file takes on the disk; 0 when it is missing.
-    static func size(of file: String) -> UInt64 {
+    static func diskUsage(of file: String) -> UInt64 {
         var status = stat()
         return stat(file, &status) == 0 ? UInt64(status.st_blocks) * 512 : 0
     }
 
     /// The free space that is available to this user on the disk of `directory`, in bytes.
-    static func free(at directory: String) throws(StorageError) -> UInt64 {
+    static func freeBytes(at directory: String) throws(StorageError) -> UInt64 {
         var disk = statvfs()
         guard statvfs(directory, &disk) == 0 else {
-            throw failure(errno, "cannot read statistics", path: directory)
+            throw systemError(errno, "cannot read statistics", path: directory)
         }
         return FreeBytes.of(blocks: disk.f_blocks, available: disk.f_bavail, blockSize: disk.f_frsize)
     }
@@ -89,7 +89,7 @@ enum SQLiteFiles {
     /// Removes the database and any side files that exist.
     static func remove(_ file: String) throws(StorageError) {
         for suffix in [""] + SQLiteSchema.sideFileSuffixes where unlink(file + suffix) != 0 && errno != ENOENT {
-            throw failure(errno, "cannot remove the database", path: file + suffix)
+            throw systemError(errno, "cannot remove the database", path: file + suffix)
         }
     }
 }

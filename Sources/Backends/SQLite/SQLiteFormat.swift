@@ -14,7 +14,7 @@ enum SQLiteFormat: Int64 {
     init(level: Int) { self = level >= ClusterLevel.sqliteRowids ? .rowids : .keyTree }
 
     /// SQLite's name for the tree that orders the keys, in both formats.
-    static let keyIndex = "sqlite_autoindex_records_1"
+    static let keyIndexName = "sqlite_autoindex_records_1"
 
     /// The SQL that creates the table and marks the database with the format.
     ///

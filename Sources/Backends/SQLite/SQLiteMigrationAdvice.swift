@@ -13,15 +13,16 @@ final class SQLiteMigrationAdvice: Sendable {
         """
     private static let minimumOverflowPercent: UInt64 = 25
 
-    private let latest = Mutex<(bytes: UInt64, gains: Bool)>((0, false))
+    /// The size of the store when it was last sampled, and whether that sample showed a gain from migrating.
+    private let lastSample = Mutex<(bytes: UInt64, gains: Bool)>((0, false))
 
     /// Whether the store would benefit from a migration.
     /// - Parameters:
     ///   - bytes: the size of the store. The store is sampled again when its size has changed by an eighth.
     ///   - overflowPercent: runs `overflowQuery`. It returns `nil` on failure, in which case the previous result is
     ///     kept.
-    func gains(bytes: UInt64, overflowPercent: () -> UInt64?) -> Bool {
-        latest.withLock { latest in
+    func gainsFromMigration(bytes: UInt64, overflowPercent: () -> UInt64?) -> Bool {
+        lastSample.withLock { latest in
             if max(bytes, latest.bytes) - min(bytes, latest.bytes) > latest.bytes / 8 {
                 latest = (
                     bytes, overflowPercent().map { $0 >= SQLiteMigrationAdvice.minimumOverflowPercent } ?? latest.gains

@@ -13,7 +13,7 @@ enum SQLiteSchema {
     private static let applicationID: Int64 = 0x6B76_7374
 
     /// The SQL that creates all tables except `records`, which `SQLiteFormat` defines.
-    private static let tables = """
+    private static let createTablesSQL = """
         CREATE TABLE metadata (
             partition INTEGER NOT NULL, -- -1: of the node
             name TEXT NOT NULL,
@@ -45,8 +45,8 @@ enum SQLiteSchema {
                 PRAGMA fullfsync = 1; PRAGMA checkpoint_fullfsync = 1; PRAGMA cache_size = -16384;
                 PRAGMA journal_size_limit = 67108864; PRAGMA trusted_schema = 0; PRAGMA secure_delete = FAST;
                 """)
-            if try connection.integer("SELECT COUNT(*) FROM sqlite_schema") == 0 {
-                try connection.execute("BEGIN IMMEDIATE; \(new.creationSQL) \(tables) COMMIT;")
+            if try connection.queryInteger("SELECT COUNT(*) FROM sqlite_schema") == 0 {
+                try connection.execute("BEGIN IMMEDIATE; \(new.creationSQL) \(createTablesSQL) COMMIT;")
             }
             // Run an empty write transaction, which is the only way to detect that the log or its index was opened
             // read-only.
@@ -56,7 +56,9 @@ enum SQLiteSchema {
         }
         let found: (application: Int64, version: Int64)
         do throws(SQLiteError) {
-            found = try (connection.integer("PRAGMA application_id"), connection.integer("PRAGMA user_version"))
+            found = try (
+                connection.queryInteger("PRAGMA application_id"), connection.queryInteger("PRAGMA user_version")
+            )
         } catch {
             throw error.storageError("cannot read the database", path: path)
         }
@@ -78,17 +80,17 @@ enum SQLiteSchema {
 
     // MARK: Statements
 
-    private static let header = "ballot_counter, ballot_node, sequence, expires_at_ms, checksum"
+    private static let headerColumns = "ballot_counter, ballot_node, sequence, expires_at_ms, checksum"
 
     /// The statements that are kept prepared. They are numbered, because a lookup by text costs as much as a short
     /// read.
     enum Query: Int, CaseIterable {
         case begin, commit, rollBack
-        case read, readVersion, metadata, count, freePages, pages, pageSize, overflowPercent
+        case read, readVersion, metadata, recordCount, freePages, pages, pageSize, overflowPercent
         /// Scans. In their results, columns 0 to 4 are the header, 5 is the tombstone flag, 6 is the key, and 7 is the
         /// value if requested.
         case scanFrom, scanAfter, scanKeysFrom, scanKeysAfter
-        /// Stores a record, and calls `SQLiteWriter.replacedFunction` if the key already had a record.
+        /// Stores a record, and calls `SQLiteWriter.replacementCounterFunction` if the key already had a record.
         case put
         case update
         case purge, wipeRecords, wipeMetadata, putMetadata, removeMetadata, addToCount
@@ -102,27 +104,27 @@ enum SQLiteSchema {
             }
         }
 
-        func text(in format: SQLiteFormat) -> String {
-            (format == .rowids ? crossChecked : nil) ?? text
+        func sql(in format: SQLiteFormat) -> String {
+            (format == .rowids ? keyCheckingSQL : nil) ?? commonSQL
         }
 
         /// The SQL for the `.rowids` format, or `nil` if the query is the same in both formats. In `.rowids`, a corrupt
         /// index entry can lead to the row of another key. A query that verifies the value's checksum would detect
         /// that. The queries here verify no checksum, so they compare the row's key with the index entry's key instead.
-        private var crossChecked: String? {
+        private var keyCheckingSQL: String? {
             // If the keys differ, a read gets the node number -1, which makes the header invalid, and a write stores a
             // NULL checksum, which violates a constraint.
-            let header = "r.ballot_counter, ifnull(r.ballot_node, -1), r.sequence, r.expires_at_ms, r.checksum"
-            let rows = """
-                FROM records AS i INDEXED BY \(SQLiteFormat.keyIndex) LEFT JOIN records AS r NOT INDEXED
+            let headerColumns = "r.ballot_counter, ifnull(r.ballot_node, -1), r.sequence, r.expires_at_ms, r.checksum"
+            let fromClause = """
+                FROM records AS i INDEXED BY \(SQLiteFormat.keyIndexName) LEFT JOIN records AS r NOT INDEXED
                     ON r.rowid = i.rowid AND r.partition = i.partition AND r.key = i.key WHERE i.partition = ?1
                 """
-            let keys = "SELECT \(header), typeof(r.value) = 'null', i.key \(rows)"
+            let selectKeys = "SELECT \(headerColumns), typeof(r.value) = 'null', i.key \(fromClause)"
             let checksum = "CASE WHEN partition = ?1 AND key = ?2 THEN ?7 END"
             return switch self {
-            case .readVersion: "SELECT \(header) \(rows) AND i.key = ?2"
-            case .scanKeysFrom: "\(keys) AND i.key >= ?2 ORDER BY i.key"
-            case .scanKeysAfter: "\(keys) AND i.key > ?2 ORDER BY i.key"
+            case .readVersion: "SELECT \(headerColumns) \(fromClause) AND i.key = ?2"
+            case .scanKeysFrom: "\(selectKeys) AND i.key >= ?2 ORDER BY i.key"
+            case .scanKeysAfter: "\(selectKeys) AND i.key > ?2 ORDER BY i.key"
             case .put: Query.put(checksum: checksum)
             case .update: Query.update(checksum: checksum)
             default: nil
@@ -130,15 +132,15 @@ enum SQLiteSchema {
         }
 
         /// The SQL that is valid in both formats.
-        private var text: String {
+        private var commonSQL: String {
             switch self {
             case .begin: "BEGIN IMMEDIATE"
             case .commit: "COMMIT"
             case .rollBack: "ROLLBACK"
-            case .read: "SELECT \(header), value FROM records WHERE partition = ?1 AND key = ?2"
-            case .readVersion: "SELECT \(header) FROM records WHERE partition = ?1 AND key = ?2"
+            case .read: "SELECT \(headerColumns), value FROM records WHERE partition = ?1 AND key = ?2"
+            case .readVersion: "SELECT \(headerColumns) FROM records WHERE partition = ?1 AND key = ?2"
             case .metadata: "SELECT checksum, value FROM metadata WHERE partition = ?1 AND name = ?2"
-            case .count: "SELECT value FROM counts WHERE name = 'records'"
+            case .recordCount: "SELECT value FROM counts WHERE name = 'records'"
             case .freePages: "PRAGMA freelist_count"
             case .pages: "PRAGMA page_count"
             case .pageSize: "PRAGMA page_size"
@@ -161,9 +163,9 @@ enum SQLiteSchema {
 
         private static func put(checksum: String) -> String {
             """
-            INSERT INTO records (partition, key, \(header), value) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)
+            INSERT INTO records (partition, key, \(headerColumns), value) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)
                 ON CONFLICT (partition, key) DO UPDATE SET ballot_counter = ?3, ballot_node = ?4, sequence = ?5,
-                expires_at_ms = ?6, checksum = \(SQLiteWriter.replacedFunction)(\(checksum)), value = ?8
+                expires_at_ms = ?6, checksum = \(SQLiteWriter.replacementCounterFunction)(\(checksum)), value = ?8
             """
         }
 
@@ -177,13 +179,14 @@ enum SQLiteSchema {
         /// The SQL of a scan. It uses `typeof`, which does not load the value, unlike `IS NULL`.
         private static func scan(_ value: String, _ comparison: String) -> String {
             """
-            SELECT \(header), typeof(value) = 'null', key\(value) FROM records
+            SELECT \(headerColumns), typeof(value) = 'null', key\(value) FROM records
                 WHERE partition = ?1 AND key \(comparison) ?2 ORDER BY key
             """
         }
     }
 
-    static func number(_ scope: MetadataScope) -> Int64 {
+    /// The value that represents `scope` in the `partition` column of the metadata table.
+    static func partitionColumnValue(_ scope: MetadataScope) -> Int64 {
         switch scope {
         case .node: -1
         case .partition(let partition): Int64(partition.rawValue)
@@ -192,7 +195,7 @@ enum SQLiteSchema {
 
     static func metadataChecksum(_ scope: MetadataScope, _ name: String, _ value: [UInt8]) -> UInt32 {
         var crc = CRC32C()
-        crc.update(UInt64(bitPattern: number(scope)))
+        crc.update(UInt64(bitPattern: partitionColumnValue(scope)))
         crc.update(Array(name.utf8))
         crc.update(value)
         return crc.value
@@ -203,9 +206,10 @@ extension SQLiteStatement {
     /// The header in columns 0 to 4; `nil` if a field is out of range.
     func header(isTombstone: Bool) -> RecordHeader? {
         guard let node = UInt32(exactly: integer(1)), let checksum = UInt32(exactly: integer(4)) else { return nil }
-        let version = Version(ballot: Ballot(counter: unsigned(0), node: NodeID(node)), sequence: unsigned(2))
+        let version = Version(
+            ballot: Ballot(counter: unsignedInteger(0), node: NodeID(node)), sequence: unsignedInteger(2))
         return RecordHeader(
-            Record(version: version, value: isTombstone ? nil : [], expiresAt: unsigned(3), checksum: checksum))
+            Record(version: version, value: isTombstone ? nil : [], expiresAt: unsignedInteger(3), checksum: checksum))
     }
 
     /// The record of `key` whose header is in columns 0 to 4 and whose value is in `column`; `nil` when it fails

@@ -82,17 +82,17 @@ struct SQLiteStatement {
     /// Runs a statement that returns no row, and makes it ready for the next run.
     func run() throws(SQLiteError) {
         defer { reset() }
-        try finish()
+        try stepToCompletion()
     }
 
     /// Runs a statement to completion. The caller must then call `reset`.
-    func finish() throws(SQLiteError) {
+    func stepToCompletion() throws(SQLiteError) {
         while try step() {}
     }
 
     func integer(_ column: Int32) -> Int64 { sqlite3_column_int64(handle, column) }
 
-    func unsigned(_ column: Int32) -> UInt64 { UInt64(bitPattern: integer(column)) }
+    func unsignedInteger(_ column: Int32) -> UInt64 { UInt64(bitPattern: integer(column)) }
 
     func isText(_ column: Int32) -> Bool { sqlite3_column_type(handle, column) == SQLITE_TEXT }
 

@@ -13,7 +13,7 @@ extension SQLiteWriter {
     /// the last page as zeros, so the keys there would silently be absent. While the log is not empty, the database may
     /// legitimately lack pages.
     func requireNotTruncated(_ file: String) throws(StorageError) {
-        guard kv_missing_bytes(connection.handle) > 0, SQLiteFiles.size(of: "\(file)-wal") == 0 else { return }
+        guard kv_missing_bytes(connection.handle) > 0, SQLiteFiles.diskUsage(of: "\(file)-wal") == 0 else { return }
         throw StorageError(
             .damaged,
             """
@@ -25,22 +25,22 @@ extension SQLiteWriter {
     /// Checks that the pages are consistent, and that keys ascend. Pages have no checksums, so a flipped bit can hide
     /// records without any error, and a page in use that is mistaken for a free one is soon overwritten.
     func requireConsistentPages(_ file: String) throws(StorageError) {
-        let found: String?
+        let inconsistency: String?
         do throws(SQLiteError) {
-            guard try connection.integer("PRAGMA page_count") <= SQLiteWriter.maximumCheckedPages else { return }
-            found = try firstInconsistency()
+            guard try connection.queryInteger("PRAGMA page_count") <= SQLiteWriter.maximumCheckedPages else { return }
+            inconsistency = try firstInconsistency()
         } catch {
             // Ignore an unreadable block here. The error is reported when a read needs that block.
             guard error.primaryCode != SQLITE_IOERR else { return }
             throw error.storageError("cannot check the database", path: file)
         }
-        guard let found else { return }
+        guard let inconsistency else { return }
         throw StorageError(
             .damaged,
             """
             the database is corrupt: its pages are inconsistent; restore the data directory, or \
             \(StorageError.rebuildAdvice)
-            """, cause: found, path: file)
+            """, cause: inconsistency, path: file)
     }
 
     /// Whether a message from `quick_check` describes an unreadable block, which SQLite reports in the check's output
@@ -54,10 +54,10 @@ extension SQLiteWriter {
 
     /// Describes the first inconsistency in the pages or in the tree of records; `nil` if there is none.
     private func firstInconsistency() throws(SQLiteError) -> String? {
-        let pages = try connection.text("PRAGMA quick_check(1)") ?? ""
+        let output = try connection.queryText("PRAGMA quick_check(1)") ?? ""
         // Messages about pages start with "***". The others are about single records, which have their own checksums.
-        if pages.hasPrefix("***") {
-            let finding = String(pages.split(separator: "\n").last ?? "")
+        if output.hasPrefix("***") {
+            let finding = String(output.split(separator: "\n").last ?? "")
             return SQLiteWriter.isReadFailure(finding) ? nil : finding
         }
         if let finding = try keyOrderViolation() { return finding }
@@ -69,18 +69,19 @@ extension SQLiteWriter {
     private func keyOrderViolation() throws(SQLiteError) -> String? {
         // The query names the index, because SQLite may otherwise use an index that a user added.
         let rows = try connection.prepare(
-            "SELECT partition, key FROM records INDEXED BY \(SQLiteFormat.keyIndex) ORDER BY partition, key")
+            "SELECT partition, key FROM records INDEXED BY \(SQLiteFormat.keyIndexName) ORDER BY partition, key")
         defer { rows.finalize() }
         var (partition, key): (Int64, [UInt8]) = (-1, [])
         while try rows.step() {
             // A blob sorts after all text values, regardless of its bytes.
             guard rows.isText(1) else { return "a key is not of type TEXT" }
-            let (nextPartition, next) = (rows.integer(0), rows.borrowedBytes(1))
-            guard nextPartition > partition || nextPartition == partition && key.lexicographicallyPrecedes(next) else {
+            let (nextPartition, nextKey) = (rows.integer(0), rows.borrowedBytes(1))
+            guard nextPartition > partition || nextPartition == partition && key.lexicographicallyPrecedes(nextKey)
+            else {
                 return "keys are out of order"
             }
             partition = nextPartition
-            key.replaceSubrange(key.indices, with: next)
+            key.replaceSubrange(key.indices, with: nextKey)
         }
         return nil
     }
@@ -90,7 +91,7 @@ extension SQLiteWriter {
     /// much cheaper than a lookup for every row.
     private func indexMismatch() throws(SQLiteError) -> String? {
         guard connection.format == .rowids else { return nil }
-        let index = try digest(of: "records INDEXED BY \(SQLiteFormat.keyIndex) ORDER BY partition, key")
+        let index = try digest(of: "records INDEXED BY \(SQLiteFormat.keyIndexName) ORDER BY partition, key")
         return try index == digest(of: "records NOT INDEXED") ? nil : "the index does not match the table"
     }
 
@@ -101,8 +102,8 @@ extension SQLiteWriter {
         var sum: UInt64 = 0
         while try rows.step() {
             var crc = CRC32C()
-            crc.update(rows.unsigned(0))
-            crc.update(rows.unsigned(1))
+            crc.update(rows.unsignedInteger(0))
+            crc.update(rows.unsignedInteger(1))
             crc.update(rows.borrowedBytes(2))
             // Square each CRC, because a CRC is linear: in a plain sum, two entries that swapped their rowids could
             // cancel out.

@@ -14,7 +14,7 @@ extension SQLiteWriter {
             let statement = try connection.statement(.purge)
             try statement.bind(1, Int64(partition.rawValue))
             try statement.bind(2, text: key.bytes)
-            return try -changes(statement)
+            return try -runCountingChanges(statement)
         case .metadata(let scope, let name, let value):
             try setMetadata(scope, name, value)
             return 0
@@ -24,7 +24,7 @@ extension SQLiteWriter {
             try metadata.run()
             let records = try connection.statement(.wipeRecords)
             try records.bind(1, Int64(partition.rawValue))
-            return try -changes(records)
+            return try -runCountingChanges(records)
         }
     }
 
@@ -35,16 +35,16 @@ extension SQLiteWriter {
     /// first only if the previous put replaced a record.
     private func put(_ partition: PartitionID, _ key: Key, _ record: Record) throws(SQLiteError) -> Int64 {
         if lastPutReplaced {
-            try run(connection.statement(.update), partition, key, record)
+            try bindAndRun(connection.statement(.update), partition, key, record)
             if sqlite3_changes(connection.handle) > 0 { return 0 }
         }
         let before = replacementCount.pointee
-        try run(connection.statement(.put), partition, key, record)
+        try bindAndRun(connection.statement(.put), partition, key, record)
         lastPutReplaced = replacementCount.pointee != before
         return lastPutReplaced ? 0 : 1
     }
 
-    private func run(
+    private func bindAndRun(
         _ statement: SQLiteStatement, _ partition: PartitionID, _ key: Key, _ record: Record
     ) throws(SQLiteError) {
         defer { statement.reset() }
@@ -58,18 +58,18 @@ extension SQLiteWriter {
             try statement.bind(2, borrowing: key)
             guard let value = record.value else {
                 try statement.bindNull(8)
-                return try statement.finish()
+                return try statement.stepToCompletion()
             }
             try value.withUnsafeBufferPointer { value throws(SQLiteError) in
                 try statement.bind(8, borrowing: UnsafeRawBufferPointer(value))
-                try statement.finish()
+                try statement.stepToCompletion()
             }
         }
     }
 
     private func setMetadata(_ scope: MetadataScope, _ name: String, _ value: [UInt8]?) throws(SQLiteError) {
         let statement = try connection.statement(value == nil ? .removeMetadata : .putMetadata)
-        try statement.bind(1, SQLiteSchema.number(scope))
+        try statement.bind(1, SQLiteSchema.partitionColumnValue(scope))
         try statement.bind(2, text: Array(name.utf8))
         if let value {
             try statement.bind(3, Int64(SQLiteSchema.metadataChecksum(scope, name, value)))
@@ -78,7 +78,7 @@ extension SQLiteWriter {
         try statement.run()
     }
 
-    private func changes(_ statement: SQLiteStatement) throws(SQLiteError) -> Int64 {
+    private func runCountingChanges(_ statement: SQLiteStatement) throws(SQLiteError) -> Int64 {
         try statement.run()
         return Int64(sqlite3_changes(connection.handle))
     }

@@ -13,41 +13,42 @@ import KVProtocols
 /// both run under the same lock.
 final class SQLiteWriter: @unchecked Sendable {
     /// The log length, in pages, at which a checkpoint copies the log into the database.
-    private let checkpointPages: Int32
+    private let checkpointThresholdPages: Int32
     /// The log length, in pages, at which a checkpoint also waits for readers, so that the log restarts instead of
     /// growing.
-    private let restartPages: Int32
+    private let restartThresholdPages: Int32
     /// How long a batch waits for another program's transaction, in milliseconds. After that, the batch fails and the
     /// caller retries.
-    private static let busyTimeout: Int32 = 250
+    private static let busyTimeoutMilliseconds: Int32 = 250
 
     let connection: SQLiteConnection
-    private var growth: SQLiteGrowth = SQLiteGrowth()
+    private var preallocator: SQLitePreallocator = SQLitePreallocator()
     /// The number of pages in the log, which the WAL hook updates at each commit.
     private let logPages = UnsafeMutablePointer<Int32>.allocate(capacity: 1)
     /// The log length, in pages, at which a checkpoint next waits for readers. It is raised while a long-running reader
     /// blocks the restart, so that not every batch has to wait.
-    private var nextRestartPages: Int32
+    private var nextRestartThresholdPages: Int32
     /// Whether another program has been reading for so long that the log can't restart.
-    var isLogPinned: Bool { nextRestartPages > restartPages }
+    var isLogPinned: Bool { nextRestartThresholdPages > restartThresholdPages }
 
     /// The name of an SQL function that returns its argument and counts its calls. The upsert calls it only when it
     /// replaces a record, which SQLite itself doesn't report, so no second statement is needed to find out. Only the
     /// write connection defines the function.
-    static let replacedFunction = "kv_replaced"
+    static let replacementCounterFunction = "kv_replaced"
     /// Whether the last put replaced a record.
     var lastPutReplaced = false
+    /// The number of times that SQLite has called `replacementCounterFunction`.
     let replacementCount = UnsafeMutablePointer<Int64>.allocate(capacity: 1)
 
     init(
-        _ connection: SQLiteConnection, checkpointPages: Int32 = 4096, restartPages: Int32 = 65536
+        _ connection: SQLiteConnection, checkpointThresholdPages: Int32 = 4096, restartThresholdPages: Int32 = 65536
     ) throws(SQLiteError) {
         self.connection = connection
-        self.checkpointPages = checkpointPages
-        self.restartPages = restartPages
-        nextRestartPages = restartPages
+        self.checkpointThresholdPages = checkpointThresholdPages
+        self.restartThresholdPages = restartThresholdPages
+        nextRestartThresholdPages = restartThresholdPages
         replacementCount.initialize(to: 0)
-        logPages.initialize(to: checkpointPages)
+        logPages.initialize(to: checkpointThresholdPages)
         sqlite3_wal_hook(
             connection.handle,
             { context, _, _, pages in
@@ -56,7 +57,8 @@ final class SQLiteWriter: @unchecked Sendable {
             }, logPages)
         try connection.check(
             sqlite3_create_function_v2(
-                connection.handle, SQLiteWriter.replacedFunction, 1, SQLITE_UTF8 | SQLITE_DIRECTONLY, replacementCount,
+                connection.handle, SQLiteWriter.replacementCounterFunction, 1, SQLITE_UTF8 | SQLITE_DIRECTONLY,
+                replacementCount,
                 { context, _, arguments in
                     sqlite3_user_data(context)?.assumingMemoryBound(to: Int64.self).pointee += 1
                     sqlite3_result_value(context, arguments?.pointee)
@@ -81,10 +83,10 @@ final class SQLiteWriter: @unchecked Sendable {
     /// reuse its space.
     func apply(_ batch: [StorageOperation]) throws(Failure) {
         do throws(Failure) {
-            try attempt(batch)
+            try attemptBatch(batch)
         } catch {
             guard case .rolledBack(let reason) = error, reason.isDiskFull, try restartLog() else { throw error }
-            try attempt(batch)
+            try attemptBatch(batch)
         }
     }
 
@@ -104,17 +106,17 @@ final class SQLiteWriter: @unchecked Sendable {
     /// Records that the log has restarted, so the next batch is written at its beginning.
     private func resetLogCounters() {
         logPages.pointee = 0
-        nextRestartPages = restartPages
+        nextRestartThresholdPages = restartThresholdPages
     }
 
     /// Rewrites the records in another format as one transaction, durable on return.
     func migrate(to format: SQLiteFormat) throws(Failure) {
-        try transaction { () throws(SQLiteError) in try connection.execute(format.migrationSQL) }
+        try inTransaction { () throws(SQLiteError) in try connection.execute(format.migrationSQL) }
         connection.format = format
     }
 
-    private func attempt(_ batch: [StorageOperation]) throws(Failure) {
-        try transaction { () throws(SQLiteError) in
+    private func attemptBatch(_ batch: [StorageOperation]) throws(Failure) {
+        try inTransaction { () throws(SQLiteError) in
             var added: Int64 = 0
             for operation in batch { added += try apply(operation) }
             if added != 0 {
@@ -125,19 +127,19 @@ final class SQLiteWriter: @unchecked Sendable {
         }
     }
 
-    private func transaction(_ body: () throws(SQLiteError) -> Void) throws(Failure) {
+    private func inTransaction(_ body: () throws(SQLiteError) -> Void) throws(Failure) {
         do throws(SQLiteError) {
             try connection.statement(.begin).run()
-            try growth.begin(on: connection)
+            try preallocator.begin(on: connection)
             try body()
-            try growth.allocate(on: connection)
+            try preallocator.allocate(on: connection)
         } catch {
             try rollBack(after: error)
             throw .rolledBack(error)
         }
         do throws(SQLiteError) {
             try connection.statement(.commit).run()
-            growth.commit()
+            preallocator.didCommit()
         } catch {
             try rollBack(after: error)
             // A full disk fails the commit before the log's commit record is written, and a failed sync reports a
@@ -168,14 +170,14 @@ final class SQLiteWriter: @unchecked Sendable {
     /// - Throws: any other error, such as a failed fsync of the database.
     func checkpointIfLong() throws(SQLiteError) {
         let pages = logPages.pointee
-        guard pages >= checkpointPages else {
-            nextRestartPages = restartPages
+        guard pages >= checkpointThresholdPages else {
+            nextRestartThresholdPages = restartThresholdPages
             return
         }
-        let restarts = pages >= nextRestartPages
-        let isCheckpointed = try runCheckpoint(restarts ? SQLITE_CHECKPOINT_RESTART : SQLITE_CHECKPOINT_PASSIVE)
-        guard restarts else { return }
-        if isCheckpointed { resetLogCounters() } else { nextRestartPages = pages + checkpointPages }
+        let shouldRestart = pages >= nextRestartThresholdPages
+        let isCheckpointed = try runCheckpoint(shouldRestart ? SQLITE_CHECKPOINT_RESTART : SQLITE_CHECKPOINT_PASSIVE)
+        guard shouldRestart else { return }
+        if isCheckpointed { resetLogCounters() } else { nextRestartThresholdPages = pages + checkpointThresholdPages }
     }
 
     /// Checkpoints the log into the database and truncates it, which frees its disk space. Does nothing if a reader or
@@ -205,9 +207,9 @@ final class SQLiteWriter: @unchecked Sendable {
     /// If another program is reading from the log, or the disk has no space for the checkpoint, the log is rewritten in
     /// place.
     /// - Throws: `.inUse` while another program is writing.
-    func rewriteLog(of file: String) throws(StorageError) {
+    func makeLogDurable(of file: String) throws(StorageError) {
         connection.setBusyTimeout(milliseconds: 1000)
-        defer { connection.setBusyTimeout(milliseconds: SQLiteWriter.busyTimeout) }
+        defer { connection.setBusyTimeout(milliseconds: SQLiteWriter.busyTimeoutMilliseconds) }
         do throws(SQLiteError) {
             if try runCheckpoint(SQLITE_CHECKPOINT_TRUNCATE) { return }
         } catch {

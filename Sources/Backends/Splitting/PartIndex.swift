@@ -3,6 +3,7 @@ import KVProtocols
 /// An in-memory index of the parts into which `SplittingBackend` has split long values. It lets a write find the parts
 /// that it replaces without a backend lookup. After a failed batch, it may also list parts that do not exist.
 struct PartIndex {
+    /// The keys of the parts, by partition and by the hash of the key whose value they belong to (the owner).
     private var parts: [PartitionID: [UInt64: Set<Key>]] = [:]
     private(set) var count = 0
 

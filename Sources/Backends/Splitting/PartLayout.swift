@@ -13,7 +13,7 @@ import KVProtocols
 struct PartLayout: Sendable {
     struct Stub {
         var checksum: UInt32
-        var count: UInt32
+        var partCount: UInt32
     }
 
     static let secretLength = 16
@@ -49,10 +49,10 @@ struct PartLayout: Sendable {
     }
 
     /// The upper bound of the part keys. It sorts after all parts, and before any other key that follows the parts.
-    var end: Key { Key(unchecked: prefix + [UInt8(ascii: "~")]) }
+    var partKeysUpperBound: Key { Key(unchecked: prefix + [UInt8(ascii: "~")]) }
 
-    func bytes(of stub: Stub) -> [UInt8] {
-        secret + withUnsafeBytes(of: (stub.checksum.littleEndian, stub.count.littleEndian)) { Array($0) }
+    func encodedBytes(of stub: Stub) -> [UInt8] {
+        secret + withUnsafeBytes(of: (stub.checksum.littleEndian, stub.partCount.littleEndian)) { Array($0) }
     }
 
     /// Decodes the record's stub; `nil` for an ordinary record.
@@ -61,7 +61,7 @@ struct PartLayout: Sendable {
         let (checksum, count) = value.withUnsafeBytes {
             $0.loadUnaligned(fromByteOffset: Self.secretLength, as: (UInt32, UInt32).self)
         }
-        return Stub(checksum: UInt32(littleEndian: checksum), count: UInt32(littleEndian: count))
+        return Stub(checksum: UInt32(littleEndian: checksum), partCount: UInt32(littleEndian: count))
     }
 
     func ownerHash(_ key: Key) -> UInt64 {
@@ -77,8 +77,9 @@ struct PartLayout: Sendable {
 
     /// Returns a function that maps a part's index to its key.
     func partKeys(of key: Key, in partition: PartitionID, _ version: Version, _ stub: Stub) -> (Int) -> Key {
-        let value = "\(version.ballot.counter).\(version.ballot.node.rawValue).\(version.sequence)"
-        let start = prefix + "\(String(ownerHash(key), radix: 16))/\(value)-\(stub.checksum)-\(stub.count)/".utf8
+        let versionText = "\(version.ballot.counter).\(version.ballot.node.rawValue).\(version.sequence)"
+        let start =
+            prefix + "\(String(ownerHash(key), radix: 16))/\(versionText)-\(stub.checksum)-\(stub.partCount)/".utf8
         // The hash tag is needed because a backend may derive the partition from the key. Use the first number that
         // hashes to this partition; the numbers below a million cover all slots.
         let tag = (0..<1_000_000).first { Key(unchecked: Array("\($0)".utf8)).partition(of: partitions) == partition }

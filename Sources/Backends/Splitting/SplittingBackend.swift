@@ -9,15 +9,15 @@ import Synchronization
 /// or changed its backend. Without long values, the backend's content is the same as without this wrapper.
 package final class SplittingBackend: StorageBackend {
     /// The maximum length of a value, in bytes, which is the upper bound of the setting `limits.max_value_bytes`.
-    package static let longestValue = 64 << 20
-    private static let secretName = "storage_parts"
-    private static let pageBytes = 16 << 20
+    package static let maximumValueLength = 64 << 20
+    private static let secretMetadataName = "storage_parts"
+    private static let maximumScanPageBytes = 16 << 20
 
     package let capabilities: BackendCapabilities
 
     private let backend: any StorageBackend
     private let partitions: Int
-    private let partLength: Int
+    private let maximumPartLength: Int
     private let beforeFirstSplit: @Sendable () throws(StorageError) -> UInt64
     /// The layout of the parts, which is set before the first part is written.
     private let layout = Mutex<PartLayout?>(nil)
@@ -37,20 +37,20 @@ package final class SplittingBackend: StorageBackend {
         self.partitions = partitions
         self.beforeFirstSplit = beforeFirstSplit
         var capabilities = backend.capabilities
-        partLength = max(capabilities.maximumValueLength, PartLayout.stubLength)
-        capabilities.maximumValueLength = Self.longestValue
+        maximumPartLength = max(capabilities.maximumValueLength, PartLayout.stubLength)
+        capabilities.maximumValueLength = Self.maximumValueLength
         self.capabilities = capabilities
-        guard let secret = try backend.metadata(.node, Self.secretName) else {
+        guard let secret = try backend.metadata(.node, Self.secretMetadataName) else {
             if wasSplitBefore { try requireNoParts() }
             return
         }
         guard secret.count == PartLayout.secretLength else {
             throw StorageError(.damaged, "the backend's metadata about long values is unreadable")
         }
-        let found = PartLayout(secret: secret, partitions: partitions)
-        layout.withLock { $0 = found }
+        let storedLayout = PartLayout(secret: secret, partitions: partitions)
+        layout.withLock { $0 = storedLayout }
         try index.withLock { index throws(StorageError) in
-            for number in 0..<partitions { try list(PartitionID(UInt16(number)), found, into: &index) }
+            for number in 0..<partitions { try indexParts(PartitionID(UInt16(number)), storedLayout, into: &index) }
             partCount.store(index.count, ordering: .relaxed)
         }
     }
@@ -60,26 +60,30 @@ package final class SplittingBackend: StorageBackend {
     private func requireNoParts() throws(StorageError) {
         for number in 0..<partitions {
             var request = ScanRequest(
-                partition: PartitionID(UInt16(number)), prefix: Array("~~".utf8), limit: BackendLoad.scanRecords,
+                partition: PartitionID(UInt16(number)), prefix: Array("~~".utf8),
+                limit: BackendRequestLimits.scanRecords,
                 values: false)
             while true {
                 let page: ScanPage = try backend.scan(request)
-                guard !page.entries.contains(where: { PartLayout.resemblesPart($0.key) }) else { throw Self.lostSecret }
+                guard !page.entries.contains(where: { PartLayout.resemblesPart($0.key) }) else {
+                    throw Self.lostSecretError
+                }
                 if page.isLast { break }
                 request.after = try Self.continuation(of: page, after: request.after)
             }
         }
     }
 
-    private static let lostSecret = StorageError(
+    private static let lostSecretError = StorageError(
         .damaged,
         "the backend has lost its metadata about long values; restore the data directory, or "
             + StorageError.rebuildAdvice)
 
-    private func list(_ partition: PartitionID, _ layout: PartLayout, into index: inout PartIndex) throws(StorageError)
+    private func indexParts(_ partition: PartitionID, _ layout: PartLayout, into index: inout PartIndex)
+        throws(StorageError)
     {
         var request = ScanRequest(
-            partition: partition, prefix: layout.prefix, limit: BackendLoad.scanRecords, values: false)
+            partition: partition, prefix: layout.prefix, limit: BackendRequestLimits.scanRecords, values: false)
         do throws(StorageError) {
             while true {
                 let page = try backend.scan(request)
@@ -113,10 +117,10 @@ package final class SplittingBackend: StorageBackend {
         guard let layout = layout.withLock({ $0 }) else { return try requireNotStub(stored) }
         // A concurrent batch may be replacing the parts, so retry. The last attempt locks out batches, so its failure
         // means corruption.
-        if let record = try join(stored, partition, key, layout) { return record }
-        if let record = try join(backend.read(partition, key), partition, key, layout) { return record }
+        if let record = try joinParts(stored, partition, key, layout) { return record }
+        if let record = try joinParts(backend.read(partition, key), partition, key, layout) { return record }
         return try index.withLock { _ throws(StorageError) in
-            if let record = try join(backend.read(partition, key), partition, key, layout) { return record }
+            if let record = try joinParts(backend.read(partition, key), partition, key, layout) { return record }
             throw StorageError(
                 .damaged,
                 "a long value of partition \(partition) is incomplete; it must be repaired from another replica")
@@ -126,21 +130,21 @@ package final class SplittingBackend: StorageBackend {
     /// Returns `stored`, which is expected to be an ordinary record.
     /// - Throws: `.damaged` if it is a stub that does not match this store's secret.
     private func requireNotStub(_ stored: Record?) throws(StorageError) -> Record? {
-        guard !PartLayout.hasSignature(stored?.value) else { throw Self.lostSecret }
+        guard !PartLayout.hasSignature(stored?.value) else { throw Self.lostSecretError }
         return stored
     }
 
     /// Returns the record reassembled from its parts, or `stored` unchanged if it is not a stub. The outer `nil` means
     /// that a part is missing or corrupt.
-    private func join(
+    private func joinParts(
         _ stored: Record?, _ partition: PartitionID, _ key: Key, _ layout: PartLayout
     ) throws(StorageError) -> Record?? {
         guard var record = stored, let stub = layout.stub(in: record) else { return .some(try requireNotStub(stored)) }
         let partKey = layout.partKeys(of: key, in: partition, record.version, stub)
         var value: [UInt8] = []
-        for index in 0..<Int(stub.count) {
+        for index in 0..<Int(stub.partCount) {
             guard let part = try backend.read(partition, partKey(index))?.value else { return nil }
-            if index == 0 { value.reserveCapacity(min(part.count * Int(stub.count), Self.longestValue)) }
+            if index == 0 { value.reserveCapacity(min(part.count * Int(stub.partCount), Self.maximumValueLength)) }
             value += part
         }
         (record.value, record.checksum) = (value, stub.checksum)
@@ -160,7 +164,7 @@ package final class SplittingBackend: StorageBackend {
             let page = try hidingParts(stored, request, layout)
             guard page.entries.isEmpty, !page.isLast, let layout else { return page }
             let last = try Self.continuation(of: stored, after: request.after)
-            request.after = last.hasPrefix(layout.prefix) ? max(last, layout.end) : last
+            request.after = last.hasPrefix(layout.prefix) ? max(last, layout.partKeysUpperBound) : last
         }
     }
 
@@ -169,7 +173,7 @@ package final class SplittingBackend: StorageBackend {
     {
         var (entries, bytes) = ([ScanPage.Entry](), 0)
         for var entry in stored.entries where !(layout.map { entry.key.hasPrefix($0.prefix) } ?? false) {
-            guard bytes < Self.pageBytes else { return ScanPage(entries: entries, isLast: false) }
+            guard bytes < Self.maximumScanPageBytes else { return ScanPage(entries: entries, isLast: false) }
             if layout?.stub(in: entry.record) != nil || PartLayout.hasSignature(entry.record?.value) {
                 do throws(StorageError) {
                     guard let record = try reassemble(entry.record, request.partition, entry.key) else { continue }
@@ -189,10 +193,10 @@ package final class SplittingBackend: StorageBackend {
     /// Applies the batch, splitting long values. A crash can leave parts without a stub, which are deleted when the
     /// node replays the batch from its journal.
     package func apply(_ batch: [StorageOperation]) throws(StorageError) {
-        try StorageOperation.validate(batch, partitions: partitions, maximumValueLength: Self.longestValue)
+        try StorageOperation.validate(batch, partitions: partitions, maximumValueLength: Self.maximumValueLength)
         try index.withLock { index throws(StorageError) in
             guard !index.isEmpty || batch.contains(where: needsSplit) else { return try backend.apply(batch) }
-            let layout = try requireLayout()
+            let layout = try existingOrNewLayout()
             var operations: [StorageOperation] = []
             // Parts are indexed before they are written, and stay indexed until they are certainly deleted, because a
             // batch can fail partway through.
@@ -214,13 +218,13 @@ package final class SplittingBackend: StorageBackend {
 
     private func needsSplit(_ operation: StorageOperation) -> Bool {
         guard case .put(_, _, let record) = operation else { return false }
-        return record.value?.count ?? 0 > partLength || PartLayout.hasSignature(record.value)
+        return record.value?.count ?? 0 > maximumPartLength || PartLayout.hasSignature(record.value)
     }
 
-    private func requireLayout() throws(StorageError) -> PartLayout {
-        if let known = layout.withLock({ $0 }) { return known }
+    private func existingOrNewLayout() throws(StorageError) -> PartLayout {
+        if let existing = layout.withLock({ $0 }) { return existing }
         let secret: [UInt8] = PartLayout.newSecret(try beforeFirstSplit())
-        try backend.apply([.metadata(.node, Self.secretName, secret)])
+        try backend.apply([.metadata(.node, Self.secretMetadataName, secret)])
         let new = PartLayout(secret: secret, partitions: partitions)
         layout.withLock { $0 = new }
         return new
@@ -233,25 +237,27 @@ package final class SplittingBackend: StorageBackend {
     {
         let (partition, key): (PartitionID, Key)
         switch operation {
-        case .put(let id, let name, _), .purge(let id, let name): (partition, key) = (id, name)
+        case .put(let id, let operationKey, _), .purge(let id, let operationKey): (partition, key) = (id, operationKey)
         case .metadata, .wipe: return [operation]
         }
         let ownerHash = layout.ownerHash(key)
         var obsolete = index.keys(partition, ownerHash)
         var operations = [operation]
         if case .put(_, _, let record) = operation, let value = record.value, needsSplit(operation) {
-            let parts = stride(from: 0, to: value.count, by: partLength).map { value[$0...].prefix(partLength) }
-            let stub = PartLayout.Stub(checksum: record.checksum, count: UInt32(parts.count))
+            let parts = stride(from: 0, to: value.count, by: maximumPartLength).map {
+                value[$0...].prefix(maximumPartLength)
+            }
+            let stub = PartLayout.Stub(checksum: record.checksum, partCount: UInt32(parts.count))
             let partKey = layout.partKeys(of: key, in: partition, record.version, stub)
             operations = parts.enumerated().map { number, part in
-                let name = partKey(number)
-                obsolete.remove(name)
-                index.insert(name, partition, ownerHash)
-                return .put(partition, name, Record(key: name, version: record.version, value: Array(part)))
+                let keyOfPart = partKey(number)
+                obsolete.remove(keyOfPart)
+                index.insert(keyOfPart, partition, ownerHash)
+                return .put(partition, keyOfPart, Record(key: keyOfPart, version: record.version, value: Array(part)))
             }
-            let head = Record(
-                key: key, version: record.version, value: layout.bytes(of: stub), expiresAt: record.expiresAt)
-            operations.append(.put(partition, key, head))
+            let stubRecord = Record(
+                key: key, version: record.version, value: layout.encodedBytes(of: stub), expiresAt: record.expiresAt)
+            operations.append(.put(partition, key, stubRecord))
         }
         return operations + obsolete.sorted().map { .purge(partition, $0) }
     }

@@ -56,7 +56,7 @@ struct BenchDirectory: Sendable {
         }
     }
 
-    private static func failure(_ what: String, _ path: String) -> StorageError {
-        StorageError(.io, "a benchmark directory \(what)", cause: String(cString: strerror(errno)), path: path)
+    private static func failure(_ problem: String, _ path: String) -> StorageError {
+        StorageError(.io, "a benchmark directory \(problem)", cause: String(cString: strerror(errno)), path: path)
     }
 }

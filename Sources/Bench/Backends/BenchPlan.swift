@@ -13,7 +13,7 @@ package enum BenchMix: String, Sendable, CaseIterable {
         case .overwrite: "overwrites of random keys, in sorted batches"
         case .scan:
             """
-            pages of up to \(BenchPlan.pageEntries) records with values, starting at a random key; one operation \
+            pages of up to \(BenchPlan.entriesPerPage) records with values, starting at a random key; one operation \
             is one page
             """
         case .mixed:
@@ -22,49 +22,52 @@ package enum BenchMix: String, Sendable, CaseIterable {
         }
     }
 
-    var writes: Bool { self != .read && self != .scan }
+    var hasWrites: Bool { self != .read && self != .scan }
 }
 
 /// The parameters of a benchmark that compares backends with their baselines. Each combination of value size, mix and
 /// number of writers is a cell (`BenchCell`).
 package struct BenchPlan: Sendable {
     /// The number of entries in a scanned page.
-    package static let pageEntries = 100
+    package static let entriesPerPage = 100
 
     package var mixes = BenchMix.allCases
     /// The value sizes to measure, in bytes.
-    package var sizes = [16, 100, 1024, 65536]
+    package var valueSizes = [16, 100, 1024, 65536]
     /// The numbers of concurrent callers to measure. A batch has one operation per caller.
-    package var writers = [1, 64]
+    package var writerCounts = [1, 64]
     /// The time limit of a cell, counting only the time spent in calls to the store. A cell ends earlier if it reaches
-    /// `operations`.
-    package var seconds = 0.5
-    package var operations = Int.max
+    /// `maximumOperationsPerCell`.
+    package var secondsPerCell = 0.5
+    package var maximumOperationsPerCell = Int.max
     package var rounds = 5
-    /// The maximum number of keys in a store. A store has fewer if their values would exceed `storeBytes`.
-    package var keys = 20_000
-    package var storeBytes = 64 << 20
+    /// The maximum number of keys in a store. A store has fewer if their values would exceed `maximumStoreBytes`.
+    package var maximumKeyCount = 20_000
+    package var maximumStoreBytes = 64 << 20
 
     package init() {}
 
-    package func keyCount(size: Int) -> Int { max(writers.count, min(keys, storeBytes / max(size, 1))) }
+    package func keyCount(size: Int) -> Int {
+        max(writerCounts.count, min(maximumKeyCount, maximumStoreBytes / max(size, 1)))
+    }
 
     /// - Throws: `.invalid`, naming the parameter that is out of range.
     package func validate() throws(StorageError) {
-        func check(_ isLegal: Bool, _ message: String) throws(StorageError) {
-            guard isLegal else { throw StorageError(.invalid, message) }
+        func check(_ isValid: Bool, _ message: String) throws(StorageError) {
+            guard isValid else { throw StorageError(.invalid, message) }
         }
         try check(
-            !mixes.isEmpty && !sizes.isEmpty && !writers.isEmpty, "specify at least one mix, size and number of writers"
+            !mixes.isEmpty && !valueSizes.isEmpty && !writerCounts.isEmpty,
+            "specify at least one mix, size and number of writers"
         )
-        try check(sizes.allSatisfy { 0...(16 << 20) ~= $0 }, "sizes must be 0 to \(16 << 20) bytes")
-        try check(writers.allSatisfy { 1...10_000 ~= $0 }, "writers must be 1 to 10000")
-        try check(seconds > 0 && seconds <= 3600, "seconds per cell must be above 0 and at most 3600")
-        try check(operations >= 1, "operations per cell must be at least 1")
+        try check(valueSizes.allSatisfy { 0...(16 << 20) ~= $0 }, "sizes must be 0 to \(16 << 20) bytes")
+        try check(writerCounts.allSatisfy { 1...10_000 ~= $0 }, "writers must be 1 to 10000")
+        try check(secondsPerCell > 0 && secondsPerCell <= 3600, "seconds per cell must be above 0 and at most 3600")
+        try check(maximumOperationsPerCell >= 1, "operations per cell must be at least 1")
         try check(1...1000 ~= rounds, "rounds must be 1 to 1000")
-        try check(1...100_000_000 ~= keys, "keys must be 1 to 100000000")
+        try check(1...100_000_000 ~= maximumKeyCount, "keys must be 1 to 100000000")
         try check(
-            Set(sizes).count == sizes.count && Set(writers).count == writers.count,
+            Set(valueSizes).count == valueSizes.count && Set(writerCounts).count == writerCounts.count,
             "specify each size and number of writers only once")
     }
 }
@@ -72,19 +75,19 @@ package struct BenchPlan: Sendable {
 /// One combination of value size, mix and number of writers. It is measured for every contender (backend or baseline)
 /// in every round.
 package struct BenchCell: Hashable, Sendable {
-    package let size: Int
+    package let valueBytes: Int
     package let mix: BenchMix
     package let writers: Int
 
-    package init(size: Int, mix: BenchMix, writers: Int) {
-        self.size = size
+    package init(valueBytes: Int, mix: BenchMix, writers: Int) {
+        self.valueBytes = valueBytes
         self.mix = mix
         self.writers = writers
     }
 
     /// The number of concurrent reader threads. It is capped, because many more threads than CPUs would measure the
     /// system's scheduler.
-    package var readThreads: Int { min(writers, 2 * HostInfo.cpuCount) }
+    package var readThreadCount: Int { min(writers, 2 * HostInfo.cpuCount) }
 }
 
 /// The result of one contender in one cell and one round.
@@ -104,11 +107,13 @@ package struct BenchResult: Sendable {
     /// The number of keys that occupy `bytesOnDisk`. A slow store has fewer, because a load stops at the time limit.
     package var storedKeys: Int?
     /// The growth in bytes of this process's private resident memory; `nil` if the system doesn't report it.
-    package var ownMemory: Int64?
-    package var mappedMemory: Int64?
+    package var privateMemoryGrowth: Int64?
+    /// The growth in bytes of this process's resident file mappings; `nil` if the system doesn't report it.
+    package var mappedMemoryGrowth: Int64?
 
     package init() {}
 
+    /// Operations per second.
     package var rate: Double { seconds > 0 ? Double(operations) / seconds : 0 }
     package var cpuTimePerOperation: Double { operations > 0 ? cpuSeconds / Double(operations) : 0 }
 }

@@ -7,12 +7,13 @@ import KVMeasure
 package struct BenchPlot {
     struct Entry {
         var label: String
-        /// The values, in ascending order. A line joins them all, and the value at index `mark` is drawn as a marker.
-        var metrics: [Double]
-        var mark: Int
+        /// The values, in ascending order. A line joins them all, and the value at index `markerIndex` is drawn as a
+        /// marker.
+        var values: [Double]
+        var markerIndex: Int
         var isBaseline: Bool
         /// The entry's tooltip.
-        var title: String
+        var tooltip: String
     }
 
     let caption: String
@@ -25,8 +26,8 @@ package struct BenchPlot {
     private static let width = labelWidth + plotWidth + 40
 
     var svg: String {
-        let metrics = entries.flatMap(\.metrics).filter { $0 > 0 }
-        guard let low = metrics.min(), let high = metrics.max() else { return "" }
+        let values = entries.flatMap(\.values).filter { $0 > 0 }
+        guard let low = values.min(), let high = values.max() else { return "" }
         let (first, last) = BenchPlot.decades(low, high)
         let height = Double(entries.count) * BenchPlot.rowHeight + 30
         var text = """
@@ -36,30 +37,32 @@ package struct BenchPlot {
 
             """
         let x = { (value: Double) -> Double in
-            let share = (BenchPlot.log10(value) - Double(first)) / Double(last - first)
-            return BenchPlot.labelWidth + share * BenchPlot.plotWidth
+            let fraction = (BenchPlot.log10(value) - Double(first)) / Double(last - first)
+            return BenchPlot.labelWidth + fraction * BenchPlot.plotWidth
         }
         for decade in first...last {
-            let position = BenchPlot.coordinate(x(BenchPlot.power(decade)))
+            let position = BenchPlot.coordinate(x(BenchPlot.powerOfTen(decade)))
             text +=
                 "<line class=\"grid\" x1=\"\(position)\" x2=\"\(position)\" y1=\"4\" y2=\"\(BenchPlot.coordinate(height - 24))\"/>"
             text +=
                 "<text class=\"tick\" x=\"\(position)\" y=\"\(BenchPlot.coordinate(height - 8))\" text-anchor=\"middle\">"
-            text += "\(HTMLText.escape(format(BenchPlot.power(decade))))</text>\n"
+            text += "\(HTMLText.escape(format(BenchPlot.powerOfTen(decade))))</text>\n"
         }
         for (row, entry) in entries.enumerated() {
             let y = BenchPlot.coordinate(Double(row) * BenchPlot.rowHeight + 14)
             let kind = entry.isBaseline ? "base" : "engine"
-            text += "<g class=\"\(kind)\"><title>\(HTMLText.escape(entry.title))</title>"
+            text += "<g class=\"\(kind)\"><title>\(HTMLText.escape(entry.tooltip))</title>"
             text +=
                 "<text class=\"name\" x=\"\(BenchPlot.coordinate(BenchPlot.labelWidth - 10))\" y=\"\(y)\" dy=\"4\" text-anchor=\"end\">"
             text += "\(HTMLText.escape(entry.label))</text>"
-            let known = entry.metrics.filter { $0 > 0 }
-            if let from = known.first, let to = known.last {
+            let positiveValues = entry.values.filter { $0 > 0 }
+            if let from = positiveValues.first, let to = positiveValues.last {
                 text +=
                     "<line x1=\"\(BenchPlot.coordinate(x(from)))\" x2=\"\(BenchPlot.coordinate(x(to)))\" y1=\"\(y)\" y2=\"\(y)\"/>"
-                let middle = entry.metrics[entry.mark]
-                if middle > 0 { text += "<circle cx=\"\(BenchPlot.coordinate(x(middle)))\" cy=\"\(y)\" r=\"4\"/>" }
+                let markerValue = entry.values[entry.markerIndex]
+                if markerValue > 0 {
+                    text += "<circle cx=\"\(BenchPlot.coordinate(x(markerValue)))\" cy=\"\(y)\" r=\"4\"/>"
+                }
             }
             text += "</g>\n"
         }
@@ -74,7 +77,7 @@ package struct BenchPlot {
 
     private static func coordinate(_ value: Double) -> String { BenchFormat.decimals(value, 1) }
 
-    private static func power(_ decade: Int) -> Double {
+    private static func powerOfTen(_ decade: Int) -> Double {
         var value = 1.0
         for _ in 0..<abs(decade) { value *= 10 }
         return decade < 0 ? 1 / value : value

@@ -11,7 +11,7 @@ extension BenchReport {
                 \(HTMLText.facts(machine))<h2>Method</h2>
                 \(HTMLText.facts(contenders.map { ($0.name, $0.summary) }))\
                 <ul>\(notes.map { "<li>\(HTMLText.escape($0))</li>" }.joined())</ul>
-                \(ratioTable)\(plan.sizes.map(section).joined())
+                \(ratioTable)\(plan.valueSizes.map(section).joined())
                 """)
     }
 
@@ -37,7 +37,7 @@ extension BenchReport {
             "CPU time. Both are medians of per-round ratios.</p><div class=\"scroll\"><table><tr><th>bytes</th><th>mix</th><th>writers</th>"
         text += withBaseline.map { "<th>\(HTMLText.escape($0.name))</th>" }.joined() + "</tr>\n"
         for cell in cells {
-            text += "<tr><td>\(cell.size)</td><td>\(cell.mix.rawValue)</td><td>\(cell.writers)</td>"
+            text += "<tr><td>\(cell.valueBytes)</td><td>\(cell.mix.rawValue)</td><td>\(cell.writers)</td>"
             for contender in withBaseline {
                 guard let row = rows(of: cell).first(where: { $0.contender == contender.name }),
                     let time = timeRatio(row)
@@ -46,7 +46,7 @@ extension BenchReport {
                     continue
                 }
                 text += "<td>\(BenchFormat.ratio(time.median))"
-                text += processorRatio(row).map { " / \(BenchFormat.ratio($0.median))" } ?? ""
+                text += cpuRatio(row).map { " / \(BenchFormat.ratio($0.median))" } ?? ""
                 text += "</td>"
             }
             text += "</tr>\n"
@@ -56,11 +56,11 @@ extension BenchReport {
 
     private func section(_ size: Int) -> String {
         let parts = BenchMix.allCases.filter(plan.mixes.contains).map { mix in
-            let rows = cells.filter { $0.size == size && $0.mix == mix }.flatMap(rows(of:))
+            let rows = cells.filter { $0.valueBytes == size && $0.mix == mix }.flatMap(rows(of:))
             guard !rows.isEmpty else { return "" }
             return """
                 <h3>\(mix.rawValue), values of \(size) bytes</h3><div class="plots">\(ratePlot(rows))\(latencyPlot(rows))</div>
-                <details><summary>All results</summary>\(HTMLText.table(BenchReport.columns, rows.map(metrics)))</details>
+                <details><summary>All results</summary>\(HTMLText.table(BenchReport.columns, rows.map(columnValues)))</details>
 
                 """
         }
@@ -70,13 +70,13 @@ extension BenchReport {
     private func ratePlot(_ rows: [Row]) -> String {
         let entries = rows.map { row in
             BenchPlot.Entry(
-                label: label(row), metrics: [row.rate.lowest, row.rate.median, row.rate.highest], mark: 1,
+                label: label(row), values: [row.rate.lowest, row.rate.median, row.rate.highest], markerIndex: 1,
                 isBaseline: isBaseline(row),
-                title: "\(label(row)): \(BenchFormat.spread(row.rate, BenchFormat.metric)) per second")
+                tooltip: "\(label(row)): \(BenchFormat.spread(row.rate, BenchFormat.number)) per second")
         }
         return BenchPlot(
             caption: "Operations per second: median, and range over rounds (logarithmic)", entries: entries,
-            format: { BenchFormat.metric($0) }
+            format: { BenchFormat.number($0) }
         ).svg
     }
 
@@ -86,8 +86,8 @@ extension BenchReport {
             let latency = row.latency
             let metrics = [0.5, 0.99, 0.999].map { Double(latency.percentile($0)) }
             return BenchPlot.Entry(
-                label: label(row), metrics: metrics, mark: 0, isBaseline: isBaseline(row),
-                title: "\(label(row)): p50 \(time(metrics[0])), p99 \(time(metrics[1])), p99.9 \(time(metrics[2]))")
+                label: label(row), values: metrics, markerIndex: 0, isBaseline: isBaseline(row),
+                tooltip: "\(label(row)): p50 \(time(metrics[0])), p99 \(time(metrics[1])), p99.9 \(time(metrics[2]))")
         }
         return BenchPlot(
             caption: "Latency: p50, and a line to p99.9 (logarithmic)", entries: entries, format: time

@@ -7,43 +7,49 @@ extension BenchReport {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         encoder.keyEncodingStrategy = .convertToSnakeCase
-        let document = Document(
+        let document = ReportDocument(
             machine: Dictionary(machine) { _, last in last },
-            plan: Document.Plan(
-                rounds: plan.rounds, seconds: metric(plan.seconds),
-                operations: OrNull(plan.operations == .max ? nil : plan.operations), keys: plan.keys,
-                storeBytes: plan.storeBytes),
+            plan: ReportDocument.Plan(
+                rounds: plan.rounds, seconds: jsonNumber(plan.secondsPerCell),
+                operations: OrNull(plan.maximumOperationsPerCell == .max ? nil : plan.maximumOperationsPerCell),
+                keys: plan.maximumKeyCount,
+                storeBytes: plan.maximumStoreBytes),
             notes: notes,
             contenders: contenders.map { ["name": $0.name, "baseline": $0.baseline, "summary": $0.summary] },
             results: cells.flatMap(rows(of:)).map(result))
         return try encoder.encode(document) + [UInt8(ascii: "\n")]
     }
 
-    private func result(_ row: Row) -> Document.Result {
+    private func result(_ row: Row) -> ReportDocument.Result {
         let latency = row.latency
         var percentiles = ["p50": 0.5, "p95": 0.95, "p99": 0.99, "p99.9": 0.999].mapValues(latency.percentile)
-        percentiles["max"] = latency.longest
-        return Document.Result(
-            contender: row.contender, mix: row.cell.mix.rawValue, valueBytes: row.cell.size, writers: row.cell.writers,
+        percentiles["max"] = latency.maximum
+        return ReportDocument.Result(
+            contender: row.contender, mix: row.cell.mix.rawValue, valueBytes: row.cell.valueBytes,
+            writers: row.cell.writers,
             operationsPerSecond: spread(row.rate), timeRatio: spread(timeRatio(row)),
-            processorNs: metric(row.cpuTimePerOperation.median * 1e9), processorRatio: spread(processorRatio(row)),
-            latencyNs: percentiles, writtenPerByte: metric(row.writtenPerByte), diskBytes: metric(row.bytesOnDisk),
-            storedKeys: metric(row.storedKeys), diskBytesPerKey: metric(row.bytesPerKey),
-            ownMemoryBytes: metric(row.ownMemory), mappedMemoryBytes: metric(row.mappedMemory),
-            roundsOperationsPerSecond: row.rounds.map { metric($0.rate) })
+            processorNs: jsonNumber(row.cpuTimePerOperation.median * 1e9), processorRatio: spread(cpuRatio(row)),
+            latencyNs: percentiles, writtenPerByte: jsonNumber(row.writeAmplification),
+            diskBytes: jsonNumber(row.bytesOnDisk),
+            storedKeys: jsonNumber(row.storedKeys), diskBytesPerKey: jsonNumber(row.bytesPerKey),
+            ownMemoryBytes: jsonNumber(row.privateMemoryGrowth), mappedMemoryBytes: jsonNumber(row.mappedMemoryGrowth),
+            roundsOperationsPerSecond: row.rounds.map { jsonNumber($0.rate) })
     }
 
     /// Rounds to three decimals. JSON has no infinite numbers, so they become null.
-    private func metric(_ value: Double?) -> OrNull<Double> {
+    private func jsonNumber(_ value: Double?) -> OrNull<Double> {
         OrNull(value.flatMap { Double(BenchFormat.decimals($0, 3)) })
     }
 
     private func spread(_ spread: BenchSpread?) -> OrNull<[String: OrNull<Double>]> {
-        OrNull(spread.map { ["median": metric($0.median), "min": metric($0.lowest), "max": metric($0.highest)] })
+        OrNull(
+            spread.map {
+                ["median": jsonNumber($0.median), "min": jsonNumber($0.lowest), "max": jsonNumber($0.highest)]
+            })
     }
 }
 
-private struct Document: Encodable {
+private struct ReportDocument: Encodable {
     struct Plan: Encodable {
         let rounds: Int
         let seconds: OrNull<Double>

@@ -9,20 +9,21 @@ extension BenchReport {
 
     /// A row's results, in the order of `columns`. "n/a" marks an unavailable result, and "" a result that does not
     /// apply.
-    func metrics(_ row: Row) -> [String] {
+    func columnValues(_ row: Row) -> [String] {
         let latency = row.latency
         let time = { (fraction: Double) in BenchFormat.duration(nanoseconds: Double(latency.percentile(fraction))) }
         let ratio = { (spread: BenchSpread?) in spread.map { BenchFormat.spread($0, BenchFormat.ratio) } ?? "" }
         let storesBytes = row.rounds.contains { $0.bytesStored > 0 }
         return [
-            row.contender, String(row.cell.writers), BenchFormat.spread(row.rate, BenchFormat.metric),
+            row.contender, String(row.cell.writers), BenchFormat.spread(row.rate, BenchFormat.number),
             ratio(timeRatio(row)), BenchFormat.duration(nanoseconds: row.cpuTimePerOperation.median * 1e9),
-            ratio(processorRatio(row)), time(0.5), time(0.95), time(0.99), time(0.999),
-            BenchFormat.duration(nanoseconds: Double(latency.longest)),
-            storesBytes ? row.writtenPerByte.map(BenchFormat.metric) ?? "n/a" : "",
-            row.cell.mix.writes ? row.storedKeys.map { BenchFormat.thousands(Int64($0)) } ?? "n/a" : "",
-            row.cell.mix.writes ? row.bytesPerKey.map(BenchFormat.bytes) ?? "n/a" : "",
-            row.ownMemory.map(BenchFormat.bytes) ?? "n/a", row.mappedMemory.map(BenchFormat.bytes) ?? "n/a",
+            ratio(cpuRatio(row)), time(0.5), time(0.95), time(0.99), time(0.999),
+            BenchFormat.duration(nanoseconds: Double(latency.maximum)),
+            storesBytes ? row.writeAmplification.map(BenchFormat.number) ?? "n/a" : "",
+            row.cell.mix.hasWrites ? row.storedKeys.map { BenchFormat.thousands(Int64($0)) } ?? "n/a" : "",
+            row.cell.mix.hasWrites ? row.bytesPerKey.map(BenchFormat.bytes) ?? "n/a" : "",
+            row.privateMemoryGrowth.map(BenchFormat.bytes) ?? "n/a",
+            row.mappedMemoryGrowth.map(BenchFormat.bytes) ?? "n/a",
         ]
     }
 
@@ -30,12 +31,12 @@ extension BenchReport {
     package var text: String {
         var lines = machine.map { "\($0.0): \($0.1)" }
         lines += [""] + contenders.map { "\($0.name): \($0.summary)" } + [""] + notes.map { "- \($0)" }
-        for size in plan.sizes {
+        for size in plan.valueSizes {
             for mix in BenchMix.allCases where plan.mixes.contains(mix) {
-                let rows = cells.filter { $0.size == size && $0.mix == mix }.flatMap(rows(of:))
+                let rows = cells.filter { $0.valueBytes == size && $0.mix == mix }.flatMap(rows(of:))
                 guard !rows.isEmpty else { continue }
                 lines += ["", "\(mix.rawValue), values of \(size) bytes, up to \(plan.keyCount(size: size)) keys"]
-                lines += BenchFormat.aligned([BenchReport.columns] + rows.map(metrics))
+                lines += BenchFormat.aligned([BenchReport.columns] + rows.map(columnValues))
             }
         }
         return (lines + ["", BenchReport.purpose]).joined(separator: "\n") + "\n"

@@ -21,7 +21,7 @@ package struct BenchReport: Sendable {
         }
 
         /// Bytes written to disks for each byte of keys and values stored; `nil` when that was not measured.
-        package var writtenPerByte: Double? {
+        package var writeAmplification: Double? {
             var written: UInt64 = 0
             var stored: UInt64 = 0
             for round in rounds {
@@ -44,8 +44,12 @@ package struct BenchReport: Sendable {
                 })
         }
 
-        package var ownMemory: Double? { BenchReport.median(rounds.map { $0.ownMemory.map { Double($0) } }) }
-        package var mappedMemory: Double? { BenchReport.median(rounds.map { $0.mappedMemory.map { Double($0) } }) }
+        package var privateMemoryGrowth: Double? {
+            BenchReport.median(rounds.map { $0.privateMemoryGrowth.map { Double($0) } })
+        }
+        package var mappedMemoryGrowth: Double? {
+            BenchReport.median(rounds.map { $0.mappedMemoryGrowth.map { Double($0) } })
+        }
     }
 
     package let plan: BenchPlan
@@ -85,14 +89,14 @@ package struct BenchReport: Sendable {
 
     /// The time per operation as a multiple of the baseline's in the same round; `nil` without a baseline.
     package func timeRatio(_ row: Row) -> BenchSpread? {
-        ratio(row) { own, base in own.rate > 0 ? base.rate / own.rate : nil }
+        ratio(row) { result, base in result.rate > 0 ? base.rate / result.rate : nil }
     }
 
     /// The CPU time per operation as a multiple of the baseline's. It shows the overhead that remains when a backend
     /// and its baseline do the same disk I/O.
-    package func processorRatio(_ row: Row) -> BenchSpread? {
-        ratio(row) { own, base in
-            base.cpuTimePerOperation > 0 ? own.cpuTimePerOperation / base.cpuTimePerOperation : nil
+    package func cpuRatio(_ row: Row) -> BenchSpread? {
+        ratio(row) { result, base in
+            base.cpuTimePerOperation > 0 ? result.cpuTimePerOperation / base.cpuTimePerOperation : nil
         }
     }
 
@@ -105,8 +109,8 @@ package struct BenchReport: Sendable {
     }
 
     private static func median(_ values: [Double?]) -> Double? {
-        let known = values.compactMap(\.self)
-        return known.count == values.count && !known.isEmpty ? BenchSpread(known).median : nil
+        let measured = values.compactMap(\.self)
+        return measured.count == values.count && !measured.isEmpty ? BenchSpread(measured).median : nil
     }
 
     static let purpose = """

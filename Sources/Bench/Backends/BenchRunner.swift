@@ -36,7 +36,7 @@ package struct BenchRunner: Sendable {
     private func cells(size: Int) -> [(cell: BenchCell, part: Int)] {
         BenchMix.allCases.filter(plan.mixes.contains).flatMap { mix in
             // Each load cell starts with an empty store. The other mixes use the store that the last load cell filled.
-            plan.writers.sorted().enumerated().map { (BenchCell(size: size, mix: mix, writers: $1), $0) }
+            plan.writerCounts.sorted().enumerated().map { (BenchCell(valueBytes: size, mix: mix, writers: $1), $0) }
         }
     }
 
@@ -46,18 +46,20 @@ package struct BenchRunner: Sendable {
     package func run(progress: (Progress) -> Void = { _ in }) throws(StorageError) -> BenchReport {
         var report = BenchReport(plan: plan, contenders: contenders, machine: HostInfo.description(of: directory))
         var done = 0
-        let total = plan.sizes.map { cells(size: $0).count }.reduce(0, +) * contenders.count * plan.rounds
-        for size in plan.sizes {
+        let total = plan.valueSizes.map { cells(size: $0).count }.reduce(0, +) * contenders.count * plan.rounds
+        for size in plan.valueSizes {
             let keys = BenchKeys(count: plan.keyCount(size: size))
             for round in 0..<plan.rounds {
                 try withStores(keys, size: size, round: round) { stores throws(StorageError) in
-                    for (cell, part) in cells(size: size) {
+                    for (cell, writerCountIndex) in cells(size: size) {
                         for store in stores {
                             progress(
                                 Progress(
                                     done: done, total: total,
                                     label: "\(size) B \(cell.mix.rawValue) \(cell.writers) \(store.contender.name)"))
-                            report.add(try store.measure(cell, plan, part: part), cell, store.contender.name)
+                            report.add(
+                                try store.measure(cell, plan, writerCountIndex: writerCountIndex), cell,
+                                store.contender.name)
                             done += 1
                         }
                     }
@@ -76,7 +78,7 @@ package struct BenchRunner: Sendable {
         let first = round % contenders.count
         do throws(StorageError) {
             for contender in contenders[first...] + contenders[..<first] {
-                stores.append(try BenchStore(contender, in: directory, keys: keys, size: size))
+                stores.append(try BenchStore(contender, in: directory, keys: keys, maximumValueBytes: size))
             }
             try body(stores)
         } catch {

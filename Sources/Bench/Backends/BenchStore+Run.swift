@@ -2,7 +2,8 @@ import KVProtocols
 import KVMeasure
 
 extension BenchStore {
-    func run(_ cell: BenchCell, _ plan: BenchPlan, part: Int) throws(StorageError) -> BenchResult {
+    /// Runs the operations of a cell, which is one combination of value size, mix and number of writers.
+    func run(_ cell: BenchCell, _ plan: BenchPlan, writerCountIndex: Int) throws(StorageError) -> BenchResult {
         switch cell.mix {
         case .load:
             var next = 0
@@ -15,19 +16,19 @@ extension BenchStore {
             return try write(plan) { workload in workload.puts(workload.randomIndexes(cell.writers)) }
         case .delete:
             // There is a delete cell for each number of writers, so each cell deletes a separate share of the keys.
-            let parts = plan.writers.count
-            var next = workload.count * part / parts
-            let last = workload.count * (part + 1) / parts
+            let parts = plan.writerCounts.count
+            var next = workload.count * writerCountIndex / parts
+            let last = workload.count * (writerCountIndex + 1) / parts
             return try write(plan) { workload in
                 let end = min(next + cell.writers, last)
                 defer { next = end }
                 return workload.purges(next..<end)
             }
-        case .mixed: return try mix(cell, plan)
+        case .mixed: return try runMixed(cell, plan)
         case .read:
-            return try readConcurrently(cell, plan) { loop, reader throws(StorageError) in try loop.reads(reader) }
+            return try readConcurrently(cell, plan) { loop, reader throws(StorageError) in try loop.runReads(reader) }
         case .scan:
-            return try readConcurrently(cell, plan) { loop, reader throws(StorageError) in try loop.scans(reader) }
+            return try readConcurrently(cell, plan) { loop, reader throws(StorageError) in try loop.runScans(reader) }
         }
     }
 
@@ -37,7 +38,7 @@ extension BenchStore {
         _ plan: BenchPlan, next: (inout BenchWorkload) -> [StorageOperation]
     ) throws(StorageError) -> BenchResult {
         var result = BenchResult()
-        while result.seconds < plan.seconds, result.operations < plan.operations {
+        while result.seconds < plan.secondsPerCell, result.operations < plan.maximumOperationsPerCell {
             let batch = next(&workload)
             guard !batch.isEmpty else { break }
             try apply(batch, &result)
@@ -46,11 +47,11 @@ extension BenchStore {
     }
 
     func apply(_ batch: [StorageOperation], _ result: inout BenchResult) throws(StorageError) {
-        let cpuStart = BenchClock.threadTime()
+        let cpuStart = BenchClock.threadCPUTime()
         let start = BenchClock.now()
         try target.apply(batch)
         let elapsed = BenchClock.now() - start
-        result.cpuSeconds += Double(BenchClock.threadTime() - cpuStart) / 1e9
+        result.cpuSeconds += Double(BenchClock.threadCPUTime() - cpuStart) / 1e9
         result.seconds += Double(elapsed) / 1e9
         result.operations += batch.count
         // The caller of any operation waits for the whole batch.
@@ -60,13 +61,13 @@ extension BenchStore {
         }
     }
 
-    private func mix(_ cell: BenchCell, _ plan: BenchPlan) throws(StorageError) -> BenchResult {
+    private func runMixed(_ cell: BenchCell, _ plan: BenchPlan) throws(StorageError) -> BenchResult {
         var result = BenchResult()
-        let reader = try target.reader()
-        let share = max(1, cell.writers / 2)
-        while result.seconds < plan.seconds, result.operations < plan.operations {
-            let cpuStart = BenchClock.threadTime()
-            for _ in 0..<share {
+        let reader = try target.makeReader()
+        let halfOfWriters = max(1, cell.writers / 2)
+        while result.seconds < plan.secondsPerCell, result.operations < plan.maximumOperationsPerCell {
+            let cpuStart = BenchClock.threadCPUTime()
+            for _ in 0..<halfOfWriters {
                 let index = workload.random.below(workload.count)
                 let start = BenchClock.now()
                 _ = try reader.read(workload.keys.partitions[index], workload.keys.keys[index])
@@ -74,9 +75,9 @@ extension BenchStore {
                 result.seconds += Double(elapsed) / 1e9
                 result.latency.record(elapsed)
             }
-            result.cpuSeconds += Double(BenchClock.threadTime() - cpuStart) / 1e9
-            result.operations += share
-            try apply(workload.puts(workload.randomIndexes(share)), &result)
+            result.cpuSeconds += Double(BenchClock.threadCPUTime() - cpuStart) / 1e9
+            result.operations += halfOfWriters
+            try apply(workload.puts(workload.randomIndexes(halfOfWriters)), &result)
         }
         return result
     }
@@ -87,10 +88,14 @@ extension BenchStore {
         _ body: @escaping @Sendable (inout ReadLoop, any BenchReader) throws(StorageError) -> Void
     ) throws(StorageError) -> BenchResult {
         let (target, keys, values) = (target, workload.keys, workload.values)
-        let share = plan.operations / cell.readThreads + (plan.operations % cell.readThreads == 0 ? 0 : 1)
-        let results = try BenchThreads.run(cell.readThreads) { number throws(StorageError) in
-            var loop = ReadLoop(keys: keys, values: values, seconds: plan.seconds, operations: share, seed: number)
-            try body(&loop, target.reader())
+        let operationsPerThread =
+            plan.maximumOperationsPerCell / cell.readThreadCount
+            + (plan.maximumOperationsPerCell % cell.readThreadCount == 0 ? 0 : 1)
+        let results = try BenchThreads.run(cell.readThreadCount) { number throws(StorageError) in
+            var loop = ReadLoop(
+                keys: keys, values: values, maximumSeconds: plan.secondsPerCell, maximumOperations: operationsPerThread,
+                seed: number)
+            try body(&loop, target.makeReader())
             return loop.result
         }
         var sum = BenchResult()
@@ -109,35 +114,35 @@ extension BenchStore {
 /// The work of one reader thread.
 struct ReadLoop: Sendable {
     /// The number of reads that are timed together, because reading the clock costs a tenth as much as a fast read.
-    private static let run = 256
+    private static let readsPerGroup = 256
     /// The number of reads that are timed individually after each group, to obtain the latency percentiles.
     private static let individuallyTimedReads = 16
 
     let keys: BenchKeys
     let values: BenchValues
-    let seconds: Double
-    let operations: Int
+    let maximumSeconds: Double
+    let maximumOperations: Int
     private var random: BenchRandom
     private(set) var result = BenchResult()
 
-    init(keys: BenchKeys, values: BenchValues, seconds: Double, operations: Int, seed: Int) {
+    init(keys: BenchKeys, values: BenchValues, maximumSeconds: Double, maximumOperations: Int, seed: Int) {
         self.keys = keys
         self.values = values
-        self.seconds = seconds
-        self.operations = operations
+        self.maximumSeconds = maximumSeconds
+        self.maximumOperations = maximumOperations
         random = BenchRandom(seed: UInt64(seed + 1))
     }
 
-    private var shouldContinue: Bool { result.seconds < seconds && result.operations < operations }
+    private var shouldContinue: Bool { result.seconds < maximumSeconds && result.operations < maximumOperations }
 
-    mutating func reads(_ reader: any BenchReader) throws(StorageError) {
+    mutating func runReads(_ reader: any BenchReader) throws(StorageError) {
         while shouldContinue {
-            let count = min(ReadLoop.run, operations - result.operations)
-            let cpuStart = BenchClock.threadTime()
+            let count = min(ReadLoop.readsPerGroup, maximumOperations - result.operations)
+            let cpuStart = BenchClock.threadCPUTime()
             let start = BenchClock.now()
             for _ in 0..<count { try read(reader) }
             let elapsed = BenchClock.now() - start
-            result.cpuSeconds += Double(BenchClock.threadTime() - cpuStart) / 1e9
+            result.cpuSeconds += Double(BenchClock.threadCPUTime() - cpuStart) / 1e9
             result.seconds += Double(elapsed) / 1e9
             result.operations += count
             for _ in 0..<ReadLoop.individuallyTimedReads {
@@ -149,7 +154,7 @@ struct ReadLoop: Sendable {
     }
 
     /// Performs `count` further reads, and times them together.
-    mutating func reads(_ reader: any BenchReader, count: Int) throws(StorageError) {
+    mutating func runReads(_ reader: any BenchReader, count: Int) throws(StorageError) {
         let start = BenchClock.now()
         for _ in 0..<count { try read(reader) }
         result.seconds += Double(BenchClock.now() - start) / 1e9
@@ -163,27 +168,27 @@ struct ReadLoop: Sendable {
         guard found == values.length(index) else { throw ReadLoop.lostRecordsError(keys.keys[index]) }
     }
 
-    mutating func scans(_ reader: any BenchReader) throws(StorageError) {
+    mutating func runScans(_ reader: any BenchReader) throws(StorageError) {
         while shouldContinue {
             let index = random.below(keys.keys.count)
             let request = ScanRequest(
-                partition: keys.partitions[index], after: keys.keys[index], limit: BenchPlan.pageEntries)
-            let cpuStart = BenchClock.threadTime()
+                partition: keys.partitions[index], after: keys.keys[index], limit: BenchPlan.entriesPerPage)
+            let cpuStart = BenchClock.threadCPUTime()
             let start = BenchClock.now()
             let found = try reader.scan(request)
             let elapsed = BenchClock.now() - start
-            result.cpuSeconds += Double(BenchClock.threadTime() - cpuStart) / 1e9
+            result.cpuSeconds += Double(BenchClock.threadCPUTime() - cpuStart) / 1e9
             result.seconds += Double(elapsed) / 1e9
             result.operations += 1
             result.latency.record(elapsed)
-            guard found == expected(after: index) else { throw ReadLoop.lostRecordsError(keys.keys[index]) }
+            guard found == expectedEntryCount(after: index) else { throw ReadLoop.lostRecordsError(keys.keys[index]) }
         }
     }
 
     /// The number of entries that a page must have if it starts after the key at `index`.
-    private func expected(after index: Int) -> Int {
+    private func expectedEntryCount(after index: Int) -> Int {
         var end = index + 1
-        while end < keys.keys.count, end - index <= BenchPlan.pageEntries,
+        while end < keys.keys.count, end - index <= BenchPlan.entriesPerPage,
             keys.partitions[end] == keys.partitions[index]
         {
             end += 1

@@ -5,19 +5,21 @@ import KVMeasure
 /// should have.
 final class BenchStore {
     let contender: BenchContender
-    private let parent: String
-    private let size: Int
+    private let parentDirectory: String
+    private let maximumValueBytes: Int
     private var directory: BenchDirectory
     private var hasDirectory = true
     private var isOpen = true
     private(set) var target: any BenchTarget
     var workload: BenchWorkload
 
-    init(_ contender: BenchContender, in parent: String, keys: BenchKeys, size: Int) throws(StorageError) {
+    init(_ contender: BenchContender, in parentDirectory: String, keys: BenchKeys, maximumValueBytes: Int)
+        throws(StorageError)
+    {
         self.contender = contender
-        self.parent = parent
-        self.size = size
-        let directory = try BenchDirectory(in: parent, name: contender.name)
+        self.parentDirectory = parentDirectory
+        self.maximumValueBytes = maximumValueBytes
+        let directory = try BenchDirectory(in: parentDirectory, name: contender.name)
         do throws(StorageError) {
             target = try contender.open(directory.path)
         } catch {
@@ -26,15 +28,15 @@ final class BenchStore {
             throw error
         }
         self.directory = directory
-        workload = BenchWorkload(keys: keys, values: .random(sizes: [size]))
+        workload = BenchWorkload(keys: keys, values: .random(sizes: [maximumValueBytes]))
     }
 
     /// Opens a store in an existing directory. To keep the directory afterwards, call `close` instead of `discard`.
     init(_ contender: BenchContender, at path: String, workload: BenchWorkload) throws(StorageError) {
         self.contender = contender
         self.workload = workload
-        parent = path + "/.."
-        size = workload.values.longest
+        parentDirectory = path + "/.."
+        maximumValueBytes = workload.values.maximumLength
         directory = BenchDirectory(existing: path)
         target = try contender.open(path)
     }
@@ -47,7 +49,7 @@ final class BenchStore {
     /// Replaces the store with an empty one.
     func replaceWithEmptyStore() throws(StorageError) {
         try discard()
-        directory = try BenchDirectory(in: parent, name: contender.name)
+        directory = try BenchDirectory(in: parentDirectory, name: contender.name)
         hasDirectory = true
         target = try contender.open(directory.path)
         isOpen = true
@@ -56,9 +58,9 @@ final class BenchStore {
 
     /// Stores every missing key, in large batches that are not timed.
     func fill() throws(StorageError) {
-        var missing = workload.missing[...]
+        var missing = workload.missingIndexes[...]
         while !missing.isEmpty {
-            let batch = missing.prefix(max(1, min(1000, (16 << 20) / max(size, 1))))
+            let batch = missing.prefix(max(1, min(1000, (16 << 20) / max(maximumValueBytes, 1))))
             missing = missing.dropFirst(batch.count)
             try target.apply(workload.puts(batch))
         }
@@ -80,34 +82,40 @@ final class BenchStore {
     }
 
     /// Measures one cell, and then verifies the store's content.
-    /// - Parameter part: the index of the cell's number of writers, in ascending order. It selects the share of the
-    ///   keys that a delete cell deletes.
-    func measure(_ cell: BenchCell, _ plan: BenchPlan, part: Int) throws(StorageError) -> BenchResult {
-        if cell.mix == .load { try replaceWithEmptyStore() } else if cell.mix != .delete || part == 0 { try fill() }
+    /// - Parameter writerCountIndex: the index of the cell's number of writers, in ascending order. It selects the
+    ///   share of the keys that a delete cell deletes.
+    func measure(_ cell: BenchCell, _ plan: BenchPlan, writerCountIndex: Int) throws(StorageError) -> BenchResult {
+        if cell.mix == .load {
+            try replaceWithEmptyStore()
+        } else if cell.mix != .delete || writerCountIndex == 0 {
+            try fill()
+        }
         if cell.mix == .scan { try target.prepareScans() }
-        let written = HostInfo.bytesWritten(below: parent)
-        let memory = HostInfo.memory()
+        let writtenBefore = HostInfo.bytesWritten(ifCountedFor: parentDirectory)
+        let memoryBefore = HostInfo.residentMemory()
         workload.random = BenchRandom(seed: UInt64(cell.writers))
-        var result = try run(cell, plan, part: part)
-        if cell.mix.writes {
-            if let written, let now = HostInfo.bytesWritten(below: parent) { result.bytesWritten = now - written }
+        var result = try run(cell, plan, writerCountIndex: writerCountIndex)
+        if cell.mix.hasWrites {
+            if let writtenBefore, let now = HostInfo.bytesWritten(ifCountedFor: parentDirectory) {
+                result.bytesWritten = now - writtenBefore
+            }
             result.bytesOnDisk = try directory.allocatedBytes()
-            result.storedKeys = workload.count - workload.missing.count
+            result.storedKeys = workload.count - workload.missingIndexes.count
         }
-        if let memory, let now = HostInfo.memory() {
-            result.ownMemory = now.own - memory.own
-            result.mappedMemory = now.mapped - memory.mapped
+        if let memoryBefore, let now = HostInfo.residentMemory() {
+            result.privateMemoryGrowth = now.own - memoryBefore.own
+            result.mappedMemoryGrowth = now.mapped - memoryBefore.mapped
         }
-        try verify(after: "\(cell.mix.rawValue) with \(cell.writers) writers and values of \(cell.size) bytes")
+        try verify(after: "\(cell.mix.rawValue) with \(cell.writers) writers and values of \(cell.valueBytes) bytes")
         return result
     }
 
     /// Compares an evenly spaced sample of keys with their expected records.
     func verify(after work: String) throws(StorageError) {
-        let reader = try target.reader()
+        let reader = try target.makeReader()
         for index in stride(from: 0, to: workload.count, by: max(1, workload.count / 50)) {
             let found = try reader.record(workload.keys.partitions[index], workload.keys.keys[index])
-            guard found == workload.expected(index) else {
+            guard found == workload.expectedRecord(index) else {
                 throw StorageError(
                     .damaged,
                     "\(contender.name) returned wrong data for key \(workload.keys.keys[index]) after \(work)",

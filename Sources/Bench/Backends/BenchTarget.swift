@@ -2,13 +2,13 @@ package import KVProtocols
 
 /// A store that is measured: either a backend, or a baseline, which makes raw calls to a backend's underlying library.
 ///
-/// `apply`, `prepareScans` and `close` are called by one thread at a time. Any thread may call `reader`.
+/// `apply`, `prepareScans` and `close` are called by one thread at a time. Any thread may call `makeReader`.
 package protocol BenchTarget: AnyObject, Sendable {
     /// Applies the batch, which is durable on return.
     func apply(_ batch: [StorageOperation]) throws(StorageError)
 
     /// Creates a reader for one thread. The reader must be released before `close`.
-    func reader() throws(StorageError) -> any BenchReader
+    func makeReader() throws(StorageError) -> any BenchReader
 
     /// Called before scans are measured, outside of the measured time.
     func prepareScans() throws(StorageError)
@@ -61,7 +61,7 @@ package struct BenchContender: Sendable {
             name: factory.type, baseline: baseline, summary: "the backend (\(factory.summary)); verifies every read",
             isBackend: true
         ) { directory throws(StorageError) in
-            try BackendTarget(factory.open(BackendContext(path: directory, partitions: BenchKeys.partitions)))
+            try BackendTarget(factory.open(BackendContext(path: directory, partitions: BenchKeys.partitionCount)))
         }
     }
 }
@@ -73,7 +73,7 @@ final class BackendTarget: BenchTarget {
     init(_ backend: any StorageBackend) { self.backend = backend }
 
     func apply(_ batch: [StorageOperation]) throws(StorageError) { try backend.apply(batch) }
-    func reader() throws(StorageError) -> any BenchReader { BackendReader(backend) }
+    func makeReader() throws(StorageError) -> any BenchReader { BackendReader(backend) }
     func prepareScans() throws(StorageError) {}
     func close() throws(StorageError) { try backend.close() }
 }

@@ -12,7 +12,7 @@ enum BenchThreads {
         if count == 1 { return [try body(0)] }
         let results: [Result<Value, StorageError>]
         do throws(StorageError) {
-            results = try Threads.results(count, body)
+            results = try Threads.collectResults(count, body)
         } catch {
             throw StorageError(
                 .io, "cannot start a reader thread; use fewer writers",

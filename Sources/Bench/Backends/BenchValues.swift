@@ -7,7 +7,7 @@ enum BenchValues: Sendable {
     /// One given value for each key. An overwrite stores the same value again under a new version.
     case sampled([[UInt8]])
 
-    var longest: Int {
+    var maximumLength: Int {
         switch self {
         case .random(let sizes): sizes.max() ?? 0
         case .sampled(let values): values.lazy.map(\.count).max() ?? 0
@@ -22,13 +22,13 @@ enum BenchValues: Sendable {
         }
     }
 
-    /// Generates the value for the key at `index`, in the record with the sequence number `number`. The same arguments
-    /// always give the same bytes.
-    func value(_ index: Int, number: UInt64) -> [UInt8] {
+    /// Generates the value for the key at `index`, in the record with the sequence number `sequence`. The same
+    /// arguments always give the same bytes.
+    func value(_ index: Int, sequence: UInt64) -> [UInt8] {
         if case .sampled(let values) = self { return values[index] }
         let length = length(index)
         // The generator sets the lowest bit of its state, so only odd seeds are certain to differ.
-        var random = BenchRandom(seed: number << 1 | 1)
+        var random = BenchRandom(seed: sequence << 1 | 1)
         var bytes = [UInt8](repeating: 0, count: (length + 7) & ~7)
         bytes.withUnsafeMutableBytes { buffer in
             for offset in stride(from: 0, to: length, by: 8) {

@@ -5,10 +5,11 @@ import KVMeasure
 /// measured with the same value size contain the same keys.
 package struct BenchKeys: Sendable {
     /// The default number of partitions of a cluster.
-    package static let partitions = 64
+    package static let partitionCount = 64
 
     /// The keys. A generated key has 16 bytes.
     package let keys: [Key]
+    /// The partition of each key, by key index.
     package let partitions: [PartitionID]
 
     package init(count: Int) {
@@ -17,7 +18,7 @@ package struct BenchKeys: Sendable {
             let digits = String(number)
             let zeros = String(repeating: "0", count: max(0, 11 - digits.count))
             let key = Key(unchecked: Array("user/\(zeros)\(digits)".utf8))
-            all.append((key.partition(of: BenchKeys.partitions), key))
+            all.append((key.partition(of: BenchKeys.partitionCount), key))
         }
         all.sort { left, right in
             left.partition != right.partition ? left.partition < right.partition : left.key < right.key
@@ -29,7 +30,7 @@ package struct BenchKeys: Sendable {
     /// - Parameter sorted: distinct keys, ordered by partition and then by bytes.
     init(sorted: [Key]) {
         keys = sorted
-        partitions = sorted.map { $0.partition(of: BenchKeys.partitions) }
+        partitions = sorted.map { $0.partition(of: BenchKeys.partitionCount) }
     }
 }
 
@@ -39,14 +40,14 @@ struct BenchWorkload: Sendable {
     let keys: BenchKeys
     let values: BenchValues
     /// The sequence number of each key's current record, by key index; 0 if the key has no record.
-    private var numbers: [UInt64]
-    private var number: UInt64 = 0
+    private var sequences: [UInt64]
+    private var lastSequence: UInt64 = 0
     var random = BenchRandom(seed: 1)
 
     init(keys: BenchKeys, values: BenchValues) {
         self.keys = keys
         self.values = values
-        numbers = [UInt64](repeating: 0, count: keys.keys.count)
+        sequences = [UInt64](repeating: 0, count: keys.keys.count)
     }
 
     var count: Int { keys.keys.count }
@@ -54,23 +55,23 @@ struct BenchWorkload: Sendable {
     /// Returns puts of new records for the keys in `range`.
     mutating func puts(_ range: some Sequence<Int>) -> [StorageOperation] {
         range.map { index in
-            number += 1
-            numbers[index] = number
-            return .put(keys.partitions[index], keys.keys[index], record(index, number))
+            lastSequence += 1
+            sequences[index] = lastSequence
+            return .put(keys.partitions[index], keys.keys[index], record(index, lastSequence))
         }
     }
 
     /// Updates the expected content as `puts` would, for records that an earlier process stored.
     mutating func assumeStored(_ range: some Sequence<Int>) {
         for index in range {
-            number += 1
-            numbers[index] = number
+            lastSequence += 1
+            sequences[index] = lastSequence
         }
     }
 
     mutating func purges(_ range: some Sequence<Int>) -> [StorageOperation] {
         range.map { index in
-            numbers[index] = 0
+            sequences[index] = 0
             return .purge(keys.partitions[index], keys.keys[index])
         }
     }
@@ -83,12 +84,13 @@ struct BenchWorkload: Sendable {
     }
 
     /// The record that the store must hold for a key.
-    func expected(_ index: Int) -> Record? { numbers[index] == 0 ? nil : record(index, numbers[index]) }
+    func expectedRecord(_ index: Int) -> Record? { sequences[index] == 0 ? nil : record(index, sequences[index]) }
 
-    var missing: [Int] { numbers.indices.filter { numbers[$0] == 0 } }
+    /// The indexes of the keys that have no record.
+    var missingIndexes: [Int] { sequences.indices.filter { sequences[$0] == 0 } }
 
-    private func record(_ index: Int, _ number: UInt64) -> Record {
-        let version = Version(ballot: Ballot(counter: 1, node: NodeID(1)), sequence: number)
-        return Record(key: keys.keys[index], version: version, value: values.value(index, number: number))
+    private func record(_ index: Int, _ sequence: UInt64) -> Record {
+        let version = Version(ballot: Ballot(counter: 1, node: NodeID(1)), sequence: sequence)
+        return Record(key: keys.keys[index], version: version, value: values.value(index, sequence: sequence))
     }
 }

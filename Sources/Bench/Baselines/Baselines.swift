@@ -12,7 +12,7 @@ package enum Baselines {
     package static func of(backend type: String) -> [BenchContender] {
         switch type {
         case "file":
-            pair(
+            rawAndChecked(
                 type,
                 """
                 openat, write, fsetxattr, fsync (one syncfs for 32 or more files), renameat, fsync of the \
@@ -24,7 +24,7 @@ package enum Baselines {
             }
         #if SQLite
         case "sqlite":
-            pair(
+            rawAndChecked(
                 type, "BEGIN IMMEDIATE, a prepared upsert per record, COMMIT; WAL, synchronous=FULL",
                 "a prepared SELECT, with one connection per thread"
             ) {
@@ -33,7 +33,7 @@ package enum Baselines {
         #endif
         #if LMDB
         case "lmdb":
-            pair(
+            rawAndChecked(
                 type, "mdb_txn_begin, mdb_cursor_put with MDB_RESERVE per record, mdb_txn_commit; default sync mode",
                 "mdb_txn_renew, mdb_get, mdb_txn_reset, with one transaction per thread"
             ) {
@@ -44,14 +44,14 @@ package enum Baselines {
         }
     }
 
-    private static func pair(
-        _ type: String, _ writing: String, _ reading: String,
+    private static func rawAndChecked(
+        _ type: String, _ writeSummary: String, _ readSummary: String,
         _ open: @escaping @Sendable (String, Bool) throws(StorageError) -> any BenchTarget
     ) -> [BenchContender] {
         [
             BenchContender(
                 name: "raw-\(type)", baseline: nil,
-                summary: "write: \(writing). Read: \(reading); copies the value without verifying it"
+                summary: "write: \(writeSummary). Read: \(readSummary); copies the value without verifying it"
             ) { directory throws(StorageError) in try open(directory, false) },
             BenchContender(
                 name: "checked-\(type)", baseline: "raw-\(type)",
@@ -61,8 +61,8 @@ package enum Baselines {
     }
 
     /// Returns the error for a failed library or system call. The error aborts the benchmark.
-    static func failure(_ what: String, _ cause: String, _ path: String) -> StorageError {
-        StorageError(.io, "a baseline's \(what) failed", cause: cause, path: path)
+    static func failure(_ call: String, _ cause: String, _ path: String) -> StorageError {
+        StorageError(.io, "a baseline's \(call) failed", cause: cause, path: path)
     }
 
     static func unsupported(_ path: String) -> StorageError {
@@ -76,7 +76,7 @@ struct ValueBuffer {
 
     /// Copies the value into the buffer, which grows as needed.
     /// - Returns: the value's length.
-    mutating func take(_ value: UnsafeRawBufferPointer) -> Int {
+    mutating func copy(_ value: UnsafeRawBufferPointer) -> Int {
         if bytes.count < value.count { bytes = [UInt8](repeating: 0, count: value.count) }
         bytes.withUnsafeMutableBytes { $0.copyMemory(from: value) }
         return value.count

@@ -9,24 +9,26 @@ import Synchronization
 final class RawFiles: BenchTarget {
     /// The number of files in a batch at which one `syncfs` replaces an `fsync` of each file, as in the file backend.
     private static let syncfsThreshold = 32
-    static let attribute = "user.kv.record"
+    static let headerAttributeName = "user.kv.record"
 
     private let directory: String
     private let verifiesReads: Bool
-    private let values: Int32
-    private let temporary: Int32
+    private let valuesDirectory: Int32
+    private let temporaryDirectory: Int32
     /// The sorted keys of each partition, built by `prepareScans`.
-    private let names = Mutex<[PartitionID: [Key]]>([:])
+    private let sortedKeys = Mutex<[PartitionID: [Key]]>([:])
 
     init(_ directory: String, verifiesReads: Bool) throws(StorageError) {
         self.directory = directory
         self.verifiesReads = verifiesReads
-        values = openDirectory(directory)
-        try RawFiles.check(values, "open", directory)
-        let hidden = ".backend-temporary"
-        if mkdirat(values, hidden, 0o700) != 0, errno != EEXIST { try RawFiles.check(-1, "mkdirat", directory) }
-        temporary = openat(values, hidden, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        try RawFiles.check(temporary, "openat", directory)
+        valuesDirectory = openDirectory(directory)
+        try RawFiles.check(valuesDirectory, "open", directory)
+        let temporaryDirectoryName = ".backend-temporary"
+        if mkdirat(valuesDirectory, temporaryDirectoryName, 0o700) != 0, errno != EEXIST {
+            try RawFiles.check(-1, "mkdirat", directory)
+        }
+        temporaryDirectory = openat(valuesDirectory, temporaryDirectoryName, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        try RawFiles.check(temporaryDirectory, "openat", directory)
     }
 
     @discardableResult
@@ -38,53 +40,54 @@ final class RawFiles: BenchTarget {
     }
 
     func apply(_ batch: [StorageOperation]) throws(StorageError) {
-        let stored = batch.count { if case .put = $0 { true } else { false } }
-        let syncsAll = stored >= RawFiles.syncfsThreshold
+        let putCount = batch.count { if case .put = $0 { true } else { false } }
+        let usesSyncfs = putCount >= RawFiles.syncfsThreshold
         // These files stay open until they are synced individually. There are fewer than `syncfsThreshold`.
         var files: [Int32] = []
         defer { for file in files { closeFile(file) } }
-        var staged = 0
-        var removes = false
+        var stagedCount = 0
+        var hasPurges = false
         for operation in batch {
             switch operation {
             case .put(_, _, let record):
-                let file = try stage(record, number: staged)
-                staged += 1
-                if syncsAll { closeFile(file) } else { files.append(file) }
-            case .purge: removes = true
+                let file = try writeTemporaryFile(record, number: stagedCount)
+                stagedCount += 1
+                if usesSyncfs { closeFile(file) } else { files.append(file) }
+            case .purge: hasPurges = true
             default: throw Baselines.unsupported(directory)
             }
         }
         // Reject a batch with both puts and purges. A put and a purge of the same key would have to keep their order,
         // and the benchmark's batches have only one kind of operation.
-        guard stored == 0 || !removes else { throw Baselines.unsupported(directory) }
-        try syncsAll ? syncFileSystem() : sync(files)
+        guard putCount == 0 || !hasPurges else { throw Baselines.unsupported(directory) }
+        try usesSyncfs ? syncFileSystem() : sync(files)
         var number = 0
         for operation in batch {
             switch operation {
             case .put(_, let key, _):
-                let result = RawFiles.withName(key) { renameIntoPlace(RawFiles.name(number), $0) }
+                let result = RawFiles.withFileName(key) { renameIntoPlace(RawFiles.temporaryName(number), $0) }
                 try RawFiles.check(result, "renameat", directory)
                 number += 1
             case .purge(_, let key):
-                let result = RawFiles.withName(key) { unlinkat(values, $0, 0) }
+                let result = RawFiles.withFileName(key) { unlinkat(valuesDirectory, $0, 0) }
                 if result != 0, errno != ENOENT { try RawFiles.check(result, "unlinkat", directory) }
             default: throw Baselines.unsupported(directory)
             }
         }
-        try RawFiles.check(fsync(values), "fsync", directory)
+        try RawFiles.check(fsync(valuesDirectory), "fsync", directory)
     }
 
     /// Renames a temporary file to a key's name. If the key has a file, the two files are exchanged, so that a later
     /// batch reuses the old file as a temporary file, as in the file backend.
     private func renameIntoPlace(_ name: String, _ key: UnsafePointer<CChar>) -> Int32 {
-        if renameat2(temporary, name, values, key, UInt32(KV_RENAME_EXCHANGE)) == 0 { return 0 }
-        return renameat(temporary, name, values, key)
+        if renameat2(temporaryDirectory, name, valuesDirectory, key, UInt32(KV_RENAME_EXCHANGE)) == 0 { return 0 }
+        return renameat(temporaryDirectory, name, valuesDirectory, key)
     }
 
     /// Writes one temporary file and leaves it open.
-    private func stage(_ record: Record, number: Int) throws(StorageError) -> Int32 {
-        let file = openat(temporary, RawFiles.name(number), O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
+    private func writeTemporaryFile(_ record: Record, number: Int) throws(StorageError) -> Int32 {
+        let file = openat(
+            temporaryDirectory, RawFiles.temporaryName(number), O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
         try RawFiles.check(file, "openat", directory)
         do throws(StorageError) {
             var status = stat()
@@ -99,7 +102,7 @@ final class RawFiles: BenchTarget {
             }
             let code = withUnsafeTemporaryAllocation(byteCount: RecordHeader.length, alignment: 8) { header in
                 RecordHeader(record).write(to: header)
-                return fsetxattr(file, RawFiles.attribute, header.baseAddress, header.count, 0)
+                return fsetxattr(file, RawFiles.headerAttributeName, header.baseAddress, header.count, 0)
             }
             try RawFiles.check(code, "fsetxattr", directory)
         } catch {
@@ -110,7 +113,7 @@ final class RawFiles: BenchTarget {
     }
 
     private func syncFileSystem() throws(StorageError) {
-        try RawFiles.check(syncfs(values), "syncfs", directory)
+        try RawFiles.check(syncfs(valuesDirectory), "syncfs", directory)
     }
 
     private func sync(_ files: [Int32]) throws(StorageError) {
@@ -120,10 +123,10 @@ final class RawFiles: BenchTarget {
         for file in files { try RawFiles.check(fsync(file), "fsync", directory) }
     }
 
-    private static func name(_ number: Int) -> String { String(number, radix: 16) }
+    private static func temporaryName(_ number: Int) -> String { String(number, radix: 16) }
 
     /// Runs `body` with the key's file name. In the benchmark's keys, only the slash needs escaping.
-    static func withName<Result>(_ key: Key, _ body: (UnsafePointer<CChar>) -> Result) -> Result {
+    static func withFileName<Result>(_ key: Key, _ body: (UnsafePointer<CChar>) -> Result) -> Result {
         withUnsafeTemporaryAllocation(of: CChar.self, capacity: key.bytes.count * 3 + 1) { name in
             var count = 0
             for byte in key.bytes {
@@ -144,8 +147,8 @@ final class RawFiles: BenchTarget {
         }
     }
 
-    func reader() throws(StorageError) -> any BenchReader {
-        RawFilesReader(directory, values, verifiesReads: verifiesReads, names: names.withLock { $0 })
+    func makeReader() throws(StorageError) -> any BenchReader {
+        RawFilesReader(directory, valuesDirectory, verifiesReads: verifiesReads, sortedKeys: sortedKeys.withLock { $0 })
     }
 
     /// Lists and sorts the file names, because a directory is unordered.
@@ -158,15 +161,15 @@ final class RawFiles: BenchTarget {
             guard name.first != UInt8(ascii: ".") else { continue }
             let text = String(decoding: name, as: UTF8.self).split(separator: "%2F", omittingEmptySubsequences: false)
             let key = Key(unchecked: Array(text.joined(separator: "/").utf8))
-            found[key.partition(of: BenchKeys.partitions), default: []].append(key)
+            found[key.partition(of: BenchKeys.partitionCount), default: []].append(key)
         }
         for partition in found.keys { found[partition]?.sort() }
-        names.withLock { $0 = found }
+        sortedKeys.withLock { $0 = found }
     }
 
     func close() throws(StorageError) {
-        closeFile(temporary)
-        closeFile(values)
+        closeFile(temporaryDirectory)
+        closeFile(valuesDirectory)
     }
 }
 

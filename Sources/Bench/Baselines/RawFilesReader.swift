@@ -7,28 +7,28 @@ import KVProtocols
 /// must.
 final class RawFilesReader: BenchReader {
     private let directory: String
-    private let descriptor: Int32
+    private let directoryDescriptor: Int32
     private let verifiesReads: Bool
-    private let names: [PartitionID: [Key]]
+    private let sortedKeys: [PartitionID: [Key]]
     private var buffer = [UInt8](repeating: 0, count: 1 << 16)
 
-    init(_ directory: String, _ descriptor: Int32, verifiesReads: Bool, names: [PartitionID: [Key]]) {
+    init(_ directory: String, _ directoryDescriptor: Int32, verifiesReads: Bool, sortedKeys: [PartitionID: [Key]]) {
         self.directory = directory
-        self.descriptor = descriptor
+        self.directoryDescriptor = directoryDescriptor
         self.verifiesReads = verifiesReads
-        self.names = names
+        self.sortedKeys = sortedKeys
     }
 
     func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int? {
         if verifiesReads { return try record(partition, key)?.value?.count }
-        return try open(key) { file, header throws(StorageError) in
+        return try withOpenFile(key) { file, header throws(StorageError) in
             if buffer.count < header.valueLength { buffer = [UInt8](repeating: 0, count: header.valueLength) }
             return try fill(&buffer, header.valueLength, from: file)
         } ?? nil
     }
 
     func record(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
-        try open(key) { file, header throws(StorageError) in
+        try withOpenFile(key) { file, header throws(StorageError) in
             var count = 0
             let value = [UInt8](unsafeUninitializedCapacity: header.valueLength) { buffer, filled in
                 count = readBytes(file, buffer.baseAddress, header.valueLength)
@@ -47,16 +47,16 @@ final class RawFilesReader: BenchReader {
         try RawFiles.check(buffer.withUnsafeMutableBytes { readBytes(file, $0.baseAddress, count) }, "read", directory)
     }
 
-    private func open<Result>(
+    private func withOpenFile<Result>(
         _ key: Key, _ body: (Int32, RecordHeader) throws(StorageError) -> Result
     ) throws(StorageError) -> Result? {
         let flags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC | Int32(KV_O_NOATIME)
-        let file = RawFiles.withName(key) { openat(descriptor, $0, flags) }
+        let file = RawFiles.withFileName(key) { openat(directoryDescriptor, $0, flags) }
         if file < 0, errno == ENOENT { return nil }
         try RawFiles.check(file, "openat", directory)
         defer { close(file) }
         let header = withUnsafeTemporaryAllocation(byteCount: RecordHeader.length, alignment: 8) { header in
-            let count = fgetxattr(file, RawFiles.attribute, header.baseAddress, header.count)
+            let count = fgetxattr(file, RawFiles.headerAttributeName, header.baseAddress, header.count)
             return count == header.count ? RecordHeader(UnsafeRawBufferPointer(header)) : nil
         }
         guard let header else { throw Baselines.failure("fgetxattr", "no header", directory) }
@@ -64,7 +64,7 @@ final class RawFilesReader: BenchReader {
     }
 
     func scan(_ request: ScanRequest) throws(StorageError) -> Int {
-        guard let keys = names[request.partition] else { return 0 }
+        guard let keys = sortedKeys[request.partition] else { return 0 }
         var low = 0
         if let after = request.after {
             var high = keys.count

@@ -14,7 +14,7 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
     private let directory: String
     private let verifiesReads: Bool
     private let environment: OpaquePointer
-    private let records: MDB_dbi
+    private let database: MDB_dbi
 
     init(_ directory: String, verifiesReads: Bool) throws(StorageError) {
         self.directory = directory
@@ -31,7 +31,7 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
         try RawLMDB.check(mdb_txn_begin(created, nil, 0, &transaction), "mdb_txn_begin", directory)
         try RawLMDB.check(mdb_dbi_open(transaction, nil, 0, &opened), "mdb_dbi_open", directory)
         try RawLMDB.check(mdb_txn_commit(transaction), "mdb_txn_commit", directory)
-        records = opened
+        database = opened
     }
 
     static func check(_ code: Int32, _ call: String, _ directory: String) throws(StorageError) {
@@ -45,7 +45,7 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
         var cursor: OpaquePointer?
         try RawLMDB.check(mdb_txn_begin(environment, nil, 0, &transaction), "mdb_txn_begin", directory)
         do throws(StorageError) {
-            try RawLMDB.check(mdb_cursor_open(transaction, records, &cursor), "mdb_cursor_open", directory)
+            try RawLMDB.check(mdb_cursor_open(transaction, database, &cursor), "mdb_cursor_open", directory)
             defer { mdb_cursor_close(cursor) }
             try batch.forEachInPlace { operation throws(StorageError) in try apply(operation, transaction, cursor) }
         } catch {
@@ -63,7 +63,7 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
         switch item.operation {
         case .put(let partition, let key, let record): try put(partition, key, record, cursor)
         case .purge(let partition, let key):
-            let code = RawLMDB.withKey(partition, key) { mdb_del(transaction, records, &$0, nil) }
+            let code = RawLMDB.withKey(partition, key) { mdb_del(transaction, database, &$0, nil) }
             if code != MDB_NOTFOUND { try RawLMDB.check(code, "mdb_del", directory) }
         default: throw Baselines.unsupported(directory)
         }
@@ -73,13 +73,13 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
         _ partition: PartitionID, _ key: Key, _ record: Record, _ cursor: OpaquePointer?
     ) throws(StorageError) {
         let length = record.value?.count ?? 0
-        var space = MDB_val(mv_size: RecordHeader.length + length, mv_data: nil)
-        let code = RawLMDB.withKey(partition, key) { mdb_cursor_put(cursor, &$0, &space, UInt32(MDB_RESERVE)) }
+        var reserved = MDB_val(mv_size: RecordHeader.length + length, mv_data: nil)
+        let code = RawLMDB.withKey(partition, key) { mdb_cursor_put(cursor, &$0, &reserved, UInt32(MDB_RESERVE)) }
         try RawLMDB.check(code, "mdb_cursor_put", directory)
-        RecordHeader(record).write(to: UnsafeMutableRawBufferPointer(start: space.mv_data, count: space.mv_size))
+        RecordHeader(record).write(to: UnsafeMutableRawBufferPointer(start: reserved.mv_data, count: reserved.mv_size))
         record.value?.withUnsafeBytes { bytes in
             guard let start = bytes.baseAddress else { return }
-            _ = memcpy(space.mv_data + RecordHeader.length, start, length)
+            _ = memcpy(reserved.mv_data + RecordHeader.length, start, length)
         }
     }
 
@@ -98,8 +98,8 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
         }
     }
 
-    func reader() throws(StorageError) -> any BenchReader {
-        try RawLMDBReader(environment, records, verifiesReads: verifiesReads, directory)
+    func makeReader() throws(StorageError) -> any BenchReader {
+        try RawLMDBReader(environment, database, verifiesReads: verifiesReads, directory)
     }
 
     func prepareScans() throws(StorageError) {}
@@ -109,12 +109,12 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
 /// A reader with one transaction, which is renewed for each read.
 private final class RawLMDBReader: BenchReader {
     private let transaction: OpaquePointer
-    private let records: MDB_dbi
+    private let database: MDB_dbi
     private let verifiesReads: Bool
     private let directory: String
     private var buffer = ValueBuffer()
 
-    init(_ environment: OpaquePointer, _ records: MDB_dbi, verifiesReads: Bool, _ directory: String)
+    init(_ environment: OpaquePointer, _ database: MDB_dbi, verifiesReads: Bool, _ directory: String)
         throws(StorageError)
     {
         var begun: OpaquePointer?
@@ -122,7 +122,7 @@ private final class RawLMDBReader: BenchReader {
         guard let begun else { throw Baselines.failure("mdb_txn_begin", "no transaction", directory) }
         mdb_txn_reset(begun)
         transaction = begun
-        self.records = records
+        self.database = database
         self.verifiesReads = verifiesReads
         self.directory = directory
     }
@@ -134,25 +134,25 @@ private final class RawLMDBReader: BenchReader {
         try RawLMDB.check(mdb_txn_renew(transaction), "mdb_txn_renew", directory)
         defer { mdb_txn_reset(transaction) }
         guard let stored = try find(partition, key) else { return nil }
-        return buffer.take(UnsafeRawBufferPointer(rebasing: stored[RecordHeader.length...]))
+        return buffer.copy(UnsafeRawBufferPointer(rebasing: stored[RecordHeader.length...]))
     }
 
     func record(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         try RawLMDB.check(mdb_txn_renew(transaction), "mdb_txn_renew", directory)
         defer { mdb_txn_reset(transaction) }
         guard let stored = try find(partition, key) else { return nil }
-        return try checked(stored, of: key)
+        return try verifiedRecord(stored, of: key)
     }
 
     private func find(_ partition: PartitionID, _ key: Key) throws(StorageError) -> UnsafeRawBufferPointer? {
         var value = MDB_val()
-        let code = RawLMDB.withKey(partition, key) { mdb_get(transaction, records, &$0, &value) }
+        let code = RawLMDB.withKey(partition, key) { mdb_get(transaction, database, &$0, &value) }
         if code == MDB_NOTFOUND { return nil }
         try RawLMDB.check(code, "mdb_get", directory)
         return UnsafeRawBufferPointer(start: value.mv_data, count: value.mv_size)
     }
 
-    private func checked(_ stored: UnsafeRawBufferPointer, of key: Key) throws(StorageError) -> Record {
+    private func verifiedRecord(_ stored: UnsafeRawBufferPointer, of key: Key) throws(StorageError) -> Record {
         let value = UnsafeRawBufferPointer(rebasing: stored[RecordHeader.length...])
         guard let record = RecordHeader(stored)?.verifiedRecord(of: key, value: value) else {
             throw StorageError(.damaged, "a baseline read a corrupt record", path: directory)
@@ -163,33 +163,33 @@ private final class RawLMDBReader: BenchReader {
     func scan(_ request: ScanRequest) throws(StorageError) -> Int {
         try RawLMDB.check(mdb_txn_renew(transaction), "mdb_txn_renew", directory)
         defer { mdb_txn_reset(transaction) }
-        var opened: OpaquePointer?
-        try RawLMDB.check(mdb_cursor_open(transaction, records, &opened), "mdb_cursor_open", directory)
-        defer { mdb_cursor_close(opened) }
+        var cursor: OpaquePointer?
+        try RawLMDB.check(mdb_cursor_open(transaction, database, &cursor), "mdb_cursor_open", directory)
+        defer { mdb_cursor_close(cursor) }
         let start = request.after ?? Key(unchecked: [])
         var value = MDB_val()
-        var found = MDB_val()
+        var foundKey = MDB_val()
         var code = RawLMDB.withKey(request.partition, start) { key in
-            let code = mdb_cursor_get(opened, &key, &value, MDB_SET_RANGE)
-            found = key
+            let code = mdb_cursor_get(cursor, &key, &value, MDB_SET_RANGE)
+            foundKey = key
             return code
         }
         var count = 0
         var entries: [ScanPage.Entry] = []
         while code == MDB_SUCCESS, count < request.limit {
-            let bytes = UnsafeRawBufferPointer(start: found.mv_data, count: found.mv_size)
+            let bytes = UnsafeRawBufferPointer(start: foundKey.mv_data, count: foundKey.mv_size)
             guard bytes.loadUnaligned(as: UInt16.self) == request.partition.rawValue.bigEndian else { break }
             if count > 0 || !bytes.dropFirst(2).elementsEqual(start.bytes) {
                 count += 1
                 let stored = UnsafeRawBufferPointer(start: value.mv_data, count: value.mv_size)
                 if verifiesReads {
                     let key = Key(unchecked: Array(UnsafeRawBufferPointer(rebasing: bytes[2...])))
-                    entries.append(ScanPage.Entry(key: key, record: try checked(stored, of: key)))
+                    entries.append(ScanPage.Entry(key: key, record: try verifiedRecord(stored, of: key)))
                 } else {
-                    _ = buffer.take(UnsafeRawBufferPointer(rebasing: stored[RecordHeader.length...]))
+                    _ = buffer.copy(UnsafeRawBufferPointer(rebasing: stored[RecordHeader.length...]))
                 }
             }
-            code = mdb_cursor_get(opened, &found, &value, MDB_NEXT)
+            code = mdb_cursor_get(cursor, &foundKey, &value, MDB_NEXT)
         }
         if code != MDB_NOTFOUND { try RawLMDB.check(code, "mdb_cursor_get", directory) }
         return verifiesReads ? entries.count : count

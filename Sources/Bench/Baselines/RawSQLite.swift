@@ -8,7 +8,7 @@ import KVProtocols
 ///
 /// `@unchecked Sendable`: the write connection is used only by `apply` and `close`, which one thread calls at a time.
 final class RawSQLite: BenchTarget, @unchecked Sendable {
-    private static let tables = """
+    private static let schema = """
         CREATE TABLE records (
             partition INTEGER NOT NULL, key TEXT NOT NULL COLLATE BINARY, ballot_counter INTEGER NOT NULL,
             ballot_node INTEGER NOT NULL, sequence INTEGER NOT NULL, expires_at_ms INTEGER NOT NULL,
@@ -40,7 +40,7 @@ final class RawSQLite: BenchTarget, @unchecked Sendable {
         self.verifiesReads = verifiesReads
         connection = try RawSQLite.open(file, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE)
         try execute(RawSQLite.settings)
-        if try isEmpty() { try execute(RawSQLite.tables) }
+        if try isEmpty() { try execute(RawSQLite.schema) }
         put = try RawSQLite.prepare(connection, RawSQLite.upsert, file)
         purge = try RawSQLite.prepare(connection, "DELETE FROM records WHERE partition = ?1 AND key = ?2", file)
         begin = try RawSQLite.prepare(connection, "BEGIN IMMEDIATE", file)
@@ -80,8 +80,8 @@ final class RawSQLite: BenchTarget, @unchecked Sendable {
         return sqlite3_column_int64(statement, 0) == 0
     }
 
-    private func check(_ code: Int32, _ wanted: Int32, _ call: String) throws(StorageError) {
-        guard code == wanted else {
+    private func check(_ code: Int32, _ expected: Int32, _ call: String) throws(StorageError) {
+        guard code == expected else {
             throw Baselines.failure(call, String(cString: sqlite3_errmsg(connection)), file)
         }
     }
@@ -145,7 +145,9 @@ final class RawSQLite: BenchTarget, @unchecked Sendable {
             statement, 2, UnsafeRawPointer(start).assumingMemoryBound(to: CChar.self), Int32(key.count), nil)
     }
 
-    func reader() throws(StorageError) -> any BenchReader { try RawSQLiteReader(file, verifiesReads: verifiesReads) }
+    func makeReader() throws(StorageError) -> any BenchReader {
+        try RawSQLiteReader(file, verifiesReads: verifiesReads)
+    }
     func prepareScans() throws(StorageError) {}
 
     func close() throws(StorageError) {

@@ -5,52 +5,53 @@ import KVProtocols
 
 /// The reader of the SQLite baseline, `RawSQLite`. It holds one thread's connection and prepared statements.
 final class RawSQLiteReader: BenchReader {
-    private static let header = "ballot_counter, ballot_node, sequence, expires_at_ms, checksum, value"
+    private static let recordColumns = "ballot_counter, ballot_node, sequence, expires_at_ms, checksum, value"
 
     private let file: String
     private let verifiesReads: Bool
     private let connection: OpaquePointer
-    private let get: OpaquePointer?
-    private let page: OpaquePointer?
+    private let getStatement: OpaquePointer?
+    private let scanStatement: OpaquePointer?
     private var buffer = ValueBuffer()
 
     init(_ file: String, verifiesReads: Bool) throws(StorageError) {
         self.file = file
         self.verifiesReads = verifiesReads
         connection = try RawSQLite.open(file, SQLITE_OPEN_READONLY)
-        get = try RawSQLite.prepare(
-            connection, "SELECT \(RawSQLiteReader.header) FROM records WHERE partition = ?1 AND key = ?2", file)
-        page = try RawSQLite.prepare(
+        getStatement = try RawSQLite.prepare(
+            connection, "SELECT \(RawSQLiteReader.recordColumns) FROM records WHERE partition = ?1 AND key = ?2", file)
+        scanStatement = try RawSQLite.prepare(
             connection,
-            "SELECT \(RawSQLiteReader.header), key FROM records WHERE partition = ?1 AND key > ?2 ORDER BY key", file)
+            "SELECT \(RawSQLiteReader.recordColumns), key FROM records WHERE partition = ?1 AND key > ?2 ORDER BY key",
+            file)
     }
 
     deinit {
-        sqlite3_finalize(get)
-        sqlite3_finalize(page)
+        sqlite3_finalize(getStatement)
+        sqlite3_finalize(scanStatement)
         sqlite3_close_v2(connection)
     }
 
     func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int? {
         try withRow(partition, key) { () throws(StorageError) in
-            if verifiesReads { return try checked(get, of: key).value?.count }
-            if sqlite3_column_type(get, 5) == SQLITE_NULL { return nil }
-            return take(get)
+            if verifiesReads { return try verifiedRecord(getStatement, of: key).value?.count }
+            if sqlite3_column_type(getStatement, 5) == SQLITE_NULL { return nil }
+            return copyValue(getStatement)
         }
     }
 
     func record(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
-        try withRow(partition, key) { () throws(StorageError) in try checked(get, of: key) }
+        try withRow(partition, key) { () throws(StorageError) in try verifiedRecord(getStatement, of: key) }
     }
 
     private func withRow<Result>(
         _ partition: PartitionID, _ key: Key, _ body: () throws(StorageError) -> Result?
     ) throws(StorageError) -> Result? {
         try key.bytes.withUnsafeBufferPointer { bytes throws(StorageError) in
-            sqlite3_bind_int64(get, 1, Int64(partition.rawValue))
-            RawSQLite.bindKey(get, bytes)
-            defer { sqlite3_reset(get) }
-            return try step(get) ? body() : nil
+            sqlite3_bind_int64(getStatement, 1, Int64(partition.rawValue))
+            RawSQLite.bindKey(getStatement, bytes)
+            defer { sqlite3_reset(getStatement) }
+            return try step(getStatement) ? body() : nil
         }
     }
 
@@ -67,13 +68,13 @@ final class RawSQLiteReader: BenchReader {
         return UnsafeRawBufferPointer(start: start, count: Int(sqlite3_column_bytes(statement, column)))
     }
 
-    private func take(_ statement: OpaquePointer?) -> Int {
+    private func copyValue(_ statement: OpaquePointer?) -> Int {
         // The header's columns are fetched too, because a reader of a record needs its version.
         for column in 0..<5 as Range<Int32> { _ = sqlite3_column_int64(statement, column) }
-        return buffer.take(blob(statement, 5))
+        return buffer.copy(blob(statement, 5))
     }
 
-    private func checked(_ statement: OpaquePointer?, of key: Key) throws(StorageError) -> Record {
+    private func verifiedRecord(_ statement: OpaquePointer?, of key: Key) throws(StorageError) -> Record {
         let number = { (column: Int32) in UInt64(bitPattern: sqlite3_column_int64(statement, column)) }
         let version = Version(
             ballot: Ballot(counter: number(0), node: NodeID(UInt32(truncatingIfNeeded: number(1)))), sequence: number(2)
@@ -91,18 +92,18 @@ final class RawSQLiteReader: BenchReader {
 
     func scan(_ request: ScanRequest) throws(StorageError) -> Int {
         try (request.after?.bytes ?? []).withUnsafeBufferPointer { after throws(StorageError) in
-            sqlite3_bind_int64(page, 1, Int64(request.partition.rawValue))
-            RawSQLite.bindKey(page, after)
-            defer { sqlite3_reset(page) }
+            sqlite3_bind_int64(scanStatement, 1, Int64(request.partition.rawValue))
+            RawSQLite.bindKey(scanStatement, after)
+            defer { sqlite3_reset(scanStatement) }
             var count = 0
             var entries: [ScanPage.Entry] = []
-            while count < request.limit, try step(page) {
+            while count < request.limit, try step(scanStatement) {
                 count += 1
                 if verifiesReads {
-                    let key = Key(unchecked: Array(blob(page, 6)))
-                    entries.append(ScanPage.Entry(key: key, record: try checked(page, of: key)))
+                    let key = Key(unchecked: Array(blob(scanStatement, 6)))
+                    entries.append(ScanPage.Entry(key: key, record: try verifiedRecord(scanStatement, of: key)))
                 } else {
-                    _ = take(page)
+                    _ = copyValue(scanStatement)
                 }
             }
             return verifiesReads ? entries.count : count

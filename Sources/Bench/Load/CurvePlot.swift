@@ -14,7 +14,7 @@ struct CurvePlot {
     let horizontalLabel: String
     let curves: [Curve]
     /// The labelled ticks on the horizontal axis. If `nil`, only the two ends are labelled.
-    let ticks: [(Double, String)]?
+    let horizontalTicks: [(Double, String)]?
     /// Whether the vertical axis is logarithmic.
     let isLogarithmic: Bool
     let format: (Double) -> String
@@ -33,11 +33,11 @@ struct CurvePlot {
             CurvePlot.left + (last > first ? (value - first) / (last - first) : 0.5) * CurvePlot.width
         }
         let y = { (value: Double) -> Double in
-            let share =
+            let fraction =
                 isLogarithmic
                 ? log10(value / bottom) / log10(ceiling / bottom)
                 : (value - bottom) / (ceiling - bottom)
-            return CurvePlot.top + (1 - share) * CurvePlot.height
+            return CurvePlot.top + (1 - fraction) * CurvePlot.height
         }
         var text = """
             <figure><figcaption>\(HTMLText.escape(caption))</figcaption>
@@ -45,15 +45,16 @@ struct CurvePlot {
             role="img" aria-label="\(HTMLText.escape(caption))">
 
             """
-        for mark in tickValues {
-            let coordinate = Self.coordinate(y(mark))
+        for tickValue in tickValues {
+            let coordinate = Self.coordinate(y(tickValue))
             text +=
                 "<line class=\"grid\" x1=\"\(Self.coordinate(Self.left))\" x2=\"\(Self.coordinate(Self.left + Self.width))\""
             text +=
                 " y1=\"\(coordinate)\" y2=\"\(coordinate)\"/><text x=\"\(Self.coordinate(Self.left - 8))\" y=\"\(coordinate)\" dy=\"4\""
-            text += " text-anchor=\"end\">\(HTMLText.escape(format(mark)))</text>\n"
+            text += " text-anchor=\"end\">\(HTMLText.escape(format(tickValue)))</text>\n"
         }
-        for (value, name) in ticks ?? [(first, format(first)), (last, format(last))] where first...last ~= value {
+        for (value, name) in horizontalTicks ?? [(first, format(first)), (last, format(last))]
+        where first...last ~= value {
             text += "<text x=\"\(Self.coordinate(x(value)))\" y=\"\(Self.coordinate(Self.top + Self.height + 18))\""
             text += " text-anchor=\"middle\">\(HTMLText.escape(name))</text>\n"
         }

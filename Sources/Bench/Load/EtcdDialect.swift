@@ -4,14 +4,15 @@ import NIOCore
 /// Encodes the load generator's requests for etcd's JSON gateway, and parses the responses. Keys and values are in
 /// Base64.
 struct EtcdDialect: LoadDialect {
-    private let names: LoadNames
-    private let host: [UInt8]
+    private let keys: LoadKeys
+    /// The part of a request's head between the path and the value of `Content-Length`.
+    private let headAfterPath: [UInt8]
     private let values: [ByteBuffer]
     private let valueBytes: Int
 
     init(_ plan: LoadPlan, endpoint: LoadEndpoint) {
-        names = LoadNames(prefix: plan.prefix)
-        host = Array(
+        keys = LoadKeys(prefix: plan.prefix)
+        headAfterPath = Array(
             " HTTP/1.1\r\nHost: \(endpoint)\r\nContent-Type: application/json\r\nContent-Length: ".utf8)
         values = LoadValues.make(bytes: plan.valueBytes, seed: plan.seed).map { value in
             var buffer = ByteBuffer()
@@ -22,17 +23,17 @@ struct EtcdDialect: LoadDialect {
     }
 
     func write(
-        _ operation: LoadOperation, _ number: Int, into buffer: inout ByteBuffer, random: inout BenchRandom
+        _ operation: LoadOperation, _ recordNumber: Int, into buffer: inout ByteBuffer, random: inout BenchRandom
     ) {
         var body = ByteBuffer()
         body.writeStaticString(#"{"key":""#)
         switch operation {
         case .read, .modify:
-            body.writeBase64(names.bytes(number))
+            body.writeBase64(keys.key(recordNumber))
             body.writeStaticString(#""}"#)
             post("/v3/kv/range", body, into: &buffer)
         case .update, .insert:
-            body.writeBase64(names.bytes(number))
+            body.writeBase64(keys.key(recordNumber))
             body.writeStaticString(#"","value":""#)
             body.writeImmutableBuffer(values[random.below(values.count)])
             body.writeStaticString(#""}"#)
@@ -40,7 +41,7 @@ struct EtcdDialect: LoadDialect {
         case .transact, .count:
             body = ByteBuffer()
             body.writeStaticString(#"{"success":["#)
-            let key = names.bytes(number)
+            let key = keys.key(recordNumber)
             for (index, name) in [key, key + Array("#2".utf8)].enumerated() {
                 body.writeStaticString(index == 0 ? #"{"requestPut":{"key":""# : #",{"requestPut":{"key":""#)
                 body.writeBase64(name)
@@ -51,7 +52,7 @@ struct EtcdDialect: LoadDialect {
             body.writeStaticString("]}")
             post("/v3/kv/txn", body, into: &buffer)
         case .scan:
-            let start = names.bytes(number, dropping: 2)
+            let start = keys.key(recordNumber, droppingDigits: 2)
             body.writeBase64(start)
             body.writeStaticString(#"","range_end":""#)
             // Only digits follow the prefix, so the range ends at ":", the byte after "9".
@@ -64,9 +65,9 @@ struct EtcdDialect: LoadDialect {
     }
 
     func writeConditionally(
-        _ number: Int, version: [UInt8], into buffer: inout ByteBuffer, random: inout BenchRandom
+        _ recordNumber: Int, version: [UInt8], into buffer: inout ByteBuffer, random: inout BenchRandom
     ) {
-        let name = names.bytes(number)
+        let name = keys.key(recordNumber)
         var body = ByteBuffer()
         body.writeStaticString(#"{"compare":[{"target":"MOD","result":"EQUAL","key":""#)
         body.writeBase64(name)
@@ -83,7 +84,7 @@ struct EtcdDialect: LoadDialect {
     private func post(_ path: StaticString, _ body: ByteBuffer, into buffer: inout ByteBuffer) {
         buffer.writeStaticString("POST ")
         buffer.writeStaticString(path)
-        buffer.writeBytes(host)
+        buffer.writeBytes(headAfterPath)
         buffer.writeString(String(body.readableBytes))
         buffer.writeStaticString("\r\n\r\n")
         buffer.writeImmutableBuffer(body)
@@ -92,22 +93,22 @@ struct EtcdDialect: LoadDialect {
     func parseResponse(
         from buffer: inout ByteBuffer, to requestContext: LoadRequestContext
     ) throws(LoadProtocolError) -> LoadResponse? {
-        guard let response = try HTTPResponse.take(from: &buffer) else { return nil }
+        guard let response = try HTTPResponse.consume(from: &buffer) else { return nil }
         guard response.status == 200 else { return LoadResponse(outcome: .failed("status \(response.status)")) }
-        if requestContext.isChecked, let contentError = contentError(response, requestContext) {
-            return LoadResponse(outcome: .wrong(contentError))
+        if requestContext.checksContent, let contentError = contentError(response, requestContext) {
+            return LoadResponse(outcome: .wrongContent(contentError))
         }
-        let finds =
-            requestContext.operation == .modify || (requestContext.operation == .read && requestContext.isChecked)
+        let mustFindRecord =
+            requestContext.operation == .modify || (requestContext.operation == .read && requestContext.checksContent)
         if requestContext.isConditional {
-            return LoadResponse(outcome: response.contains(#""succeeded":true"#) ? .done : .conflict)
+            return LoadResponse(outcome: response.contains(#""succeeded":true"#) ? .succeeded : .conflict)
         }
-        if finds, !response.contains(#""kvs":["#) { return LoadResponse(outcome: .missing) }
-        guard requestContext.operation == .modify else { return LoadResponse(outcome: .done) }
+        if mustFindRecord, !response.contains(#""kvs":["#) { return LoadResponse(outcome: .missing) }
+        guard requestContext.operation == .modify else { return LoadResponse(outcome: .succeeded) }
         guard let version = response.text(after: #""mod_revision":""#) else {
-            return LoadResponse(outcome: .wrong("a record without a revision"))
+            return LoadResponse(outcome: .wrongContent("a record without a revision"))
         }
-        return LoadResponse(outcome: .done, version: version)
+        return LoadResponse(outcome: .succeeded, version: version)
     }
 
     private func contentError(_ response: HTTPResponse, _ requestContext: LoadRequestContext) -> String? {
@@ -120,8 +121,8 @@ struct EtcdDialect: LoadDialect {
         case .read, .modify:
             guard response.contains(#""kvs":["#) else { return nil }
             // etcd omits an empty value.
-            let digits = response.text(after: #""value":""#) ?? []
-            let length = digits.count / 4 * 3 - digits.reversed().prefix { $0 == UInt8(ascii: "=") }.count
+            let base64Value = response.text(after: #""value":""#) ?? []
+            let length = base64Value.count / 4 * 3 - base64Value.reversed().prefix { $0 == UInt8(ascii: "=") }.count
             return length == valueBytes ? nil : "a value of \(length) bytes"
         }
     }

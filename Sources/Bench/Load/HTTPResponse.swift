@@ -4,26 +4,26 @@ import NIOCore
 /// the servers under test.
 struct HTTPResponse {
     var status: Int
-    /// The value of the one header field that the caller of `take` named; empty if the field is absent.
-    var field: [UInt8]
+    /// The value of the one header field that the caller of `consume` named; empty if the field is absent.
+    var headerValue: [UInt8]
     private var body: ByteBuffer
 
     /// Consumes a response from the front of `buffer`.
     /// - Parameter name: the lowercase name of a header field whose value to keep.
     /// - Returns: `nil` if the response is incomplete, in which case nothing is consumed.
-    static func take(from buffer: inout ByteBuffer, field name: String? = nil) throws(LoadProtocolError)
+    static func consume(from buffer: inout ByteBuffer, header name: String? = nil) throws(LoadProtocolError)
         -> HTTPResponse?
     {
         guard let head = try Head.read(buffer.readableBytesView, field: name) else { return nil }
         if head.isChunked {
             guard let (body, length) = try decodeChunkedBody(buffer, from: head.length) else { return nil }
             buffer.moveReaderIndex(forwardBy: length)
-            return HTTPResponse(status: head.status, field: head.field, body: body)
+            return HTTPResponse(status: head.status, headerValue: head.headerValue, body: body)
         }
         guard buffer.readableBytes >= head.length + head.bodyLength else { return nil }
         buffer.moveReaderIndex(forwardBy: head.length)
         guard let body = buffer.readSlice(length: head.bodyLength) else { return nil }
-        return HTTPResponse(status: head.status, field: head.field, body: body)
+        return HTTPResponse(status: head.status, headerValue: head.headerValue, body: body)
     }
 
     func contains(_ text: StaticString) -> Bool { offset(of: text) != nil }
@@ -38,10 +38,10 @@ struct HTTPResponse {
 
     private func offset(of text: StaticString) -> Int? {
         body.withUnsafeReadableBytes { bytes in
-            text.withUTF8Buffer { wanted in
-                guard bytes.count >= wanted.count else { return nil }
-                return (0...(bytes.count - wanted.count)).first { start in
-                    bytes[start] == wanted[0] && wanted.indices.allSatisfy { bytes[start + $0] == wanted[$0] }
+            text.withUTF8Buffer { pattern in
+                guard bytes.count >= pattern.count else { return nil }
+                return (0...(bytes.count - pattern.count)).first { start in
+                    bytes[start] == pattern[0] && pattern.indices.allSatisfy { bytes[start + $0] == pattern[$0] }
                 }
             }
         }
@@ -56,22 +56,22 @@ struct HTTPResponse {
         var body = ByteBuffer()
         var offset = bytes.startIndex + start
         while true {
-            guard let (line, data) = try line(bytes, from: offset) else { return nil }
+            guard let (line, dataStart) = try line(bytes, from: offset) else { return nil }
             let count = try chunkLength(line)
             if count == 0 {
-                offset = data
+                offset = dataStart
                 break
             }
-            guard count <= LoadLimits.longestBody - body.readableBytes else {
+            guard count <= LoadLimits.maximumBodyBytes - body.readableBytes else {
                 throw LoadProtocolError("a chunked response is too long")
             }
             // Skips the chunk and its line end.
-            let next = data + count + 2
+            let next = dataStart + count + 2
             guard next <= bytes.endIndex else { return nil }
             guard bytes[next - 2] == UInt8(ascii: "\r"), bytes[next - 1] == UInt8(ascii: "\n") else {
                 throw LoadProtocolError("a chunk exceeds its declared length")
             }
-            body.writeBytes(bytes[data..<(next - 2)])
+            body.writeBytes(bytes[dataStart..<(next - 2)])
             offset = next
         }
         // Trailer fields may follow the last chunk, and then an empty line.
@@ -95,9 +95,9 @@ struct HTTPResponse {
     private static func line(
         _ bytes: ByteBufferView, from offset: Int
     ) throws(LoadProtocolError) -> (ByteBufferView, Int)? {
-        let window = bytes[offset...].prefix(LoadLimits.longestLine)
+        let window = bytes[offset...].prefix(LoadLimits.maximumLineBytes)
         guard let end = window.firstIndex(of: UInt8(ascii: "\n")) else {
-            guard window.count < LoadLimits.longestLine else {
+            guard window.count < LoadLimits.maximumLineBytes else {
                 throw LoadProtocolError("a chunk header is not terminated")
             }
             return nil
@@ -115,7 +115,7 @@ struct HTTPResponse {
         var length = 0
         var bodyLength = 0
         var isChunked = false
-        var field: [UInt8] = []
+        var headerValue: [UInt8] = []
 
         static func read(_ bytes: ByteBufferView, field name: String?) throws(LoadProtocolError) -> Head? {
             var head = Head()
@@ -127,12 +127,12 @@ struct HTTPResponse {
                     head.length = end + 1 - bytes.startIndex
                     return head
                 } else {
-                    try head.take(bytes[line..<end], field: name)
+                    try head.parseHeaderField(bytes[line..<end], field: name)
                 }
                 line = end + 1
                 if line == bytes.endIndex { break }
             }
-            guard bytes.count < LoadLimits.longestHead else {
+            guard bytes.count < LoadLimits.maximumHeadBytes else {
                 throw LoadProtocolError("the response headers are not terminated")
             }
             return nil
@@ -145,11 +145,12 @@ struct HTTPResponse {
             return status
         }
 
-        private mutating func take(_ line: ByteBufferView, field name: String?) throws(LoadProtocolError) {
+        private mutating func parseHeaderField(_ line: ByteBufferView, field name: String?) throws(LoadProtocolError) {
             switch line.first.map({ $0 | 0x20 }) {
             case UInt8(ascii: "c"):
                 guard let value = Head.value(of: "content-length", in: line) else { return }
-                guard let length = Int(String(decoding: value, as: UTF8.self)), 0...LoadLimits.longestBody ~= length
+                guard let length = Int(String(decoding: value, as: UTF8.self)),
+                    0...LoadLimits.maximumBodyBytes ~= length
                 else { throw LoadProtocolError("a response's Content-Length is invalid or too large") }
                 bodyLength = length
             case UInt8(ascii: "t"):
@@ -158,7 +159,7 @@ struct HTTPResponse {
                 }
             default: break
             }
-            if let name, let value = Head.value(of: name, in: line) { field = Array(value) }
+            if let name, let value = Head.value(of: name, in: line) { headerValue = Array(value) }
         }
 
         private static func value(of name: String, in line: ByteBufferView) -> ByteBufferView? {

@@ -3,14 +3,15 @@ import NIOCore
 
 /// Encodes the load generator's requests for kvstore's HTTP API, and parses the responses. Records are sent as JSON.
 struct KVDialect: LoadDialect {
-    private let names: LoadNames
-    private let host: [UInt8]
+    private let keys: LoadKeys
+    /// The rest of the request line after the path, followed by the `Host` header.
+    private let headAfterPath: [UInt8]
     private let values: [[UInt8]]
     private let valueBytes: Int
 
     init(_ plan: LoadPlan, endpoint: LoadEndpoint) {
-        names = LoadNames(prefix: plan.prefix)
-        host = Array(" HTTP/1.1\r\nHost: \(endpoint)\r\n".utf8)
+        keys = LoadKeys(prefix: plan.prefix)
+        headAfterPath = Array(" HTTP/1.1\r\nHost: \(endpoint)\r\n".utf8)
         values = LoadValues.make(bytes: plan.valueBytes, seed: plan.seed).map {
             Array(#"{"value":""#.utf8) + $0 + Array(#""}"#.utf8)
         }
@@ -18,35 +19,35 @@ struct KVDialect: LoadDialect {
     }
 
     func write(
-        _ operation: LoadOperation, _ number: Int, into buffer: inout ByteBuffer, random: inout BenchRandom
+        _ operation: LoadOperation, _ recordNumber: Int, into buffer: inout ByteBuffer, random: inout BenchRandom
     ) {
         switch operation {
         case .read, .modify:
             buffer.writeStaticString("GET /kv/")
-            buffer.writeBytes(names.bytes(number))
-            buffer.writeBytes(host)
+            buffer.writeBytes(keys.key(recordNumber))
+            buffer.writeBytes(headAfterPath)
             buffer.writeStaticString("\r\n")
         case .update, .insert:
-            put(number, condition: nil, into: &buffer, random: &random)
+            writePut(recordNumber, condition: nil, into: &buffer, random: &random)
         case .scan:
             buffer.writeStaticString("GET /keys?values=true&limit=")
             buffer.writeString(String(1 + random.below(100)))
             buffer.writeStaticString("&prefix=")
-            buffer.writeBytes(names.bytes(number, dropping: 2))
-            buffer.writeBytes(host)
+            buffer.writeBytes(keys.key(recordNumber, droppingDigits: 2))
+            buffer.writeBytes(headAfterPath)
             buffer.writeStaticString("\r\n")
         case .transact:
             let value = values[random.below(values.count)].dropFirst()
-            transact(names.bytes(number), #""op":"put","#, value, into: &buffer)
+            writeTransaction(keys.key(recordNumber), #""op":"put","#, value, into: &buffer)
         case .count:
-            transact(names.bytes(number) + Array("#".utf8), #""op":"increment"}"#, [], into: &buffer)
+            writeTransaction(keys.key(recordNumber) + Array("#".utf8), #""op":"increment"}"#, [], into: &buffer)
         }
     }
 
     /// Appends the request for a transaction that applies the same operation to a key and to a second key in the same
     /// slot.
-    private func transact(
-        _ key: [UInt8], _ operation: StaticString, _ rest: ArraySlice<UInt8>, into buffer: inout ByteBuffer
+    private func writeTransaction(
+        _ key: [UInt8], _ operation: StaticString, _ valueField: ArraySlice<UInt8>, into buffer: inout ByteBuffer
     ) {
         var body = ByteBuffer()
         body.writeStaticString(#"{"then":["#)
@@ -55,11 +56,11 @@ struct KVDialect: LoadDialect {
             body.writeBytes(name)
             body.writeStaticString(#"","#)
             body.writeStaticString(operation)
-            body.writeBytes(rest)
+            body.writeBytes(valueField)
         }
         body.writeStaticString("]}")
         buffer.writeStaticString("POST /txn")
-        buffer.writeBytes(host)
+        buffer.writeBytes(headAfterPath)
         buffer.writeStaticString("Content-Type: application/json\r\nContent-Length: ")
         buffer.writeString(String(body.readableBytes))
         buffer.writeStaticString("\r\n\r\n")
@@ -67,18 +68,18 @@ struct KVDialect: LoadDialect {
     }
 
     func writeConditionally(
-        _ number: Int, version: [UInt8], into buffer: inout ByteBuffer, random: inout BenchRandom
+        _ recordNumber: Int, version: [UInt8], into buffer: inout ByteBuffer, random: inout BenchRandom
     ) {
-        put(number, condition: version, into: &buffer, random: &random)
+        writePut(recordNumber, condition: version, into: &buffer, random: &random)
     }
 
-    private func put(
-        _ number: Int, condition: [UInt8]?, into buffer: inout ByteBuffer, random: inout BenchRandom
+    private func writePut(
+        _ recordNumber: Int, condition: [UInt8]?, into buffer: inout ByteBuffer, random: inout BenchRandom
     ) {
         let value = values[random.below(values.count)]
         buffer.writeStaticString("PUT /kv/")
-        buffer.writeBytes(names.bytes(number))
-        buffer.writeBytes(host)
+        buffer.writeBytes(keys.key(recordNumber))
+        buffer.writeBytes(headAfterPath)
         if let condition {
             buffer.writeStaticString("If-Match: ")
             buffer.writeBytes(condition)
@@ -93,17 +94,19 @@ struct KVDialect: LoadDialect {
     func parseResponse(
         from buffer: inout ByteBuffer, to requestContext: LoadRequestContext
     ) throws(LoadProtocolError) -> LoadResponse? {
-        let wantsVersion = requestContext.operation == .modify && !requestContext.isConditional
-        guard let response = try HTTPResponse.take(from: &buffer, field: wantsVersion ? "etag" : nil) else {
+        let needsVersion = requestContext.operation == .modify && !requestContext.isConditional
+        guard let response = try HTTPResponse.consume(from: &buffer, header: needsVersion ? "etag" : nil) else {
             return nil
         }
         switch response.status {
         case 200, 201:
-            if requestContext.isChecked, let contentError = contentError(response, requestContext) {
-                return LoadResponse(outcome: .wrong(contentError))
+            if requestContext.checksContent, let contentError = contentError(response, requestContext) {
+                return LoadResponse(outcome: .wrongContent(contentError))
             }
-            if wantsVersion, response.field.isEmpty { return LoadResponse(outcome: .wrong("a record without an ETag")) }
-            return LoadResponse(outcome: .done, version: response.field)
+            if needsVersion, response.headerValue.isEmpty {
+                return LoadResponse(outcome: .wrongContent("a record without an ETag"))
+            }
+            return LoadResponse(outcome: .succeeded, version: response.headerValue)
         // Only a read can miss a record. For a write or a listing, 404 means that the server is not a kvstore node.
         case 404 where requestContext.operation == .read || requestContext.operation == .modify:
             return LoadResponse(outcome: .missing)

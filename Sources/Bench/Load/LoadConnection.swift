@@ -6,25 +6,25 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    struct Pending {
+    struct PendingOperation {
         var requestContext: LoadRequestContext
-        var number: Int
+        var recordNumber: Int
         /// The time at which the operation was scheduled to be sent, in nanoseconds. Latency is measured from this
         /// time.
-        var due: UInt64
-        var sent: UInt64
+        var scheduledAt: UInt64
+        var sentAt: UInt64
     }
 
-    let server: Int
+    let serverIndex: Int
     private let dialect: Dialect
     private unowned let worker: LoadWorker<Dialect>
     private var context: ChannelHandlerContext?
     private var output = ByteBuffer()
     private var input = ByteBuffer()
-    private(set) var pending: Pending?
+    private(set) var pending: PendingOperation?
 
-    init(server: Int, dialect: Dialect, worker: LoadWorker<Dialect>) {
-        self.server = server
+    init(serverIndex: Int, dialect: Dialect, worker: LoadWorker<Dialect>) {
+        self.serverIndex = serverIndex
         self.dialect = dialect
         self.worker = worker
     }
@@ -32,27 +32,28 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
     var isFree: Bool { context != nil && pending == nil }
 
     /// Sends an operation and reports its result to the worker. The connection must be free.
-    func send(_ operation: LoadOperation, _ number: Int, due: UInt64, isChecked: Bool) {
-        pending = Pending(
-            requestContext: LoadRequestContext(operation: operation, isChecked: isChecked), number: number, due: due,
-            sent: BenchClock.now())
+    func send(_ operation: LoadOperation, _ recordNumber: Int, scheduledAt: UInt64, isChecked: Bool) {
+        pending = PendingOperation(
+            requestContext: LoadRequestContext(operation: operation, checksContent: isChecked),
+            recordNumber: recordNumber, scheduledAt: scheduledAt,
+            sentAt: BenchClock.now())
         output.clear()
-        dialect.write(operation, number, into: &output, random: &worker.random)
+        dialect.write(operation, recordNumber, into: &output, random: &worker.random)
         context?.writeAndFlush(wrapOutboundOut(output), promise: nil)
     }
 
     /// If the pending operation was sent before `time`, fails it with a timeout and closes the connection. The
     /// connection cannot be reused, because the response may still arrive.
-    func expire(before time: UInt64) {
-        guard let pending, pending.sent < time else { return }
-        abandon(.failed("request timed out"))
+    func timeOutIfSent(before time: UInt64) {
+        guard let pending, pending.sentAt < time else { return }
+        failAndClose(.failed("request timed out"))
     }
 
     /// Fails the current operation and closes the connection; nothing more is sent over it.
-    private func abandon(_ outcome: LoadResponse.Outcome) {
+    private func failAndClose(_ outcome: LoadResponse.Outcome) {
         let channel = context
         context = nil
-        end(outcome)
+        completeOperation(outcome)
         channel?.close(promise: nil)
     }
 
@@ -64,40 +65,40 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
     func channelActive(context: ChannelHandlerContext) {
         self.context = context
         input.clear()
-        worker.opened(self)
+        worker.connectionDidOpen(self)
     }
 
     func channelInactive(context: ChannelHandlerContext) {
         self.context = nil
-        end(.failed("connection closed"))
-        worker.closed(self)
+        completeOperation(.failed("connection closed"))
+        worker.connectionDidClose(self)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        abandon(.failed("connection failed"))
+        failAndClose(.failed("connection failed"))
         context.close(promise: nil)
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var received = unwrapInboundIn(data)
         if input.readableBytes == 0 {
-            take(from: &received)
+            processInput(from: &received)
             if received.readableBytes > 0 { input = received }
         } else {
             input.writeBuffer(&received)
-            take(from: &input)
+            processInput(from: &input)
             if input.readableBytes == 0 { input.clear() }
         }
     }
 
-    private func take(from buffer: inout ByteBuffer) {
+    private func processInput(from buffer: inout ByteBuffer) {
         do throws(LoadProtocolError) {
             guard buffer.readableBytes > 0 else { return }
             guard let requestContext = pending?.requestContext else {
                 throw LoadProtocolError("unsolicited response")
             }
             guard let response = try dialect.parseResponse(from: &buffer, to: requestContext) else {
-                guard buffer.readableBytes <= LoadLimits.longestResponse else {
+                guard buffer.readableBytes <= LoadLimits.maximumResponseBytes else {
                     throw LoadProtocolError("response too long")
                 }
                 return
@@ -108,26 +109,28 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
             handleResponse(response)
         } catch {
             buffer.clear()
-            if pending == nil { worker.failed(LoadTally.wrong + error.description) }
-            abandon(.wrong(error.description))
+            if pending == nil { worker.recordFailure(LoadTally.wrongContentPrefix + error.description) }
+            failAndClose(.wrongContent(error.description))
         }
     }
 
     private func handleResponse(_ response: LoadResponse) {
-        guard var waiting = pending, waiting.requestContext.operation == .modify, !waiting.requestContext.isConditional,
-            response.outcome == .done
-        else { return end(response.outcome) }
-        waiting.requestContext.isConditional = true
-        waiting.sent = BenchClock.now()
-        pending = waiting
+        guard var operation = pending, operation.requestContext.operation == .modify,
+            !operation.requestContext.isConditional,
+            response.outcome == .succeeded
+        else { return completeOperation(response.outcome) }
+        operation.requestContext.isConditional = true
+        operation.sentAt = BenchClock.now()
+        pending = operation
         output.clear()
-        dialect.writeConditionally(waiting.number, version: response.version, into: &output, random: &worker.random)
+        dialect.writeConditionally(
+            operation.recordNumber, version: response.version, into: &output, random: &worker.random)
         context?.writeAndFlush(wrapOutboundOut(output), promise: nil)
     }
 
-    private func end(_ outcome: LoadResponse.Outcome) {
-        guard let ended = pending else { return }
+    private func completeOperation(_ outcome: LoadResponse.Outcome) {
+        guard let completed = pending else { return }
         pending = nil
-        worker.ended(self, ended, outcome)
+        worker.operationDidComplete(self, completed, outcome)
     }
 }

@@ -23,15 +23,15 @@ struct LoadCursor: Sendable {
 struct LoadServerRecords: Sendable {
     /// The server's ranges of slots; `nil` if every server serves every record.
     let slots: [ClosedRange<UInt16>]?
-    let names: LoadNames
+    let keys: LoadKeys
 
     func contains(_ number: Int) -> Bool {
         guard let slots else { return true }
-        let slot = LoadServerRecords.slot(of: number, names)
+        let slot = LoadServerRecords.slot(of: number, keys)
         return slots.contains { $0.contains(slot) }
     }
 
-    static func slot(of number: Int, _ names: LoadNames) -> UInt16 {
-        Slot(of: Key(unchecked: names.bytes(number))).rawValue
+    static func slot(of number: Int, _ keys: LoadKeys) -> UInt16 {
+        Slot(of: Key(unchecked: keys.key(number))).rawValue
     }
 }

@@ -7,11 +7,11 @@ protocol LoadDialect: Sendable {
     /// Appends the request for the record with the given number. A `modify` is a read followed by a conditional write;
     /// for it, this method appends only the read.
     func write(
-        _ operation: LoadOperation, _ number: Int, into buffer: inout ByteBuffer, random: inout BenchRandom)
+        _ operation: LoadOperation, _ recordNumber: Int, into buffer: inout ByteBuffer, random: inout BenchRandom)
 
     /// Appends the conditional write of a `modify` operation whose read returned `version`.
     func writeConditionally(
-        _ number: Int, version: [UInt8], into buffer: inout ByteBuffer, random: inout BenchRandom)
+        _ recordNumber: Int, version: [UInt8], into buffer: inout ByteBuffer, random: inout BenchRandom)
 
     /// Consumes a response from the front of the received bytes.
     /// - Returns: `nil` if the response is incomplete, in which case nothing is consumed.
@@ -27,12 +27,12 @@ struct LoadRequestContext {
     /// Whether the request is the conditional write of a `modify` operation, and not its read.
     var isConditional = false
     /// Whether the response's content is checked, not only its status.
-    var isChecked = false
+    var checksContent = false
 }
 
 struct LoadResponse: Equatable {
     enum Outcome: Equatable {
-        case done
+        case succeeded
         /// There is no such record.
         case missing
         /// A conditional write failed, because another client changed the record after the read.
@@ -40,7 +40,7 @@ struct LoadResponse: Equatable {
         /// The request failed. The associated value names the error.
         case failed(String)
         /// The response reports success but has the wrong content.
-        case wrong(String)
+        case wrongContent(String)
     }
 
     var outcome: Outcome
@@ -50,12 +50,12 @@ struct LoadResponse: Equatable {
 
 /// The limits for any server's responses, in bytes.
 enum LoadLimits {
-    static let longestHead = 64 << 10
-    static let longestBody = 64 << 20
+    static let maximumHeadBytes = 64 << 10
+    static let maximumBodyBytes = 64 << 20
     /// The maximum length of a response, including its headers and chunk framing.
-    static let longestResponse = 2 * longestBody
+    static let maximumResponseBytes = 2 * maximumBodyBytes
     /// The maximum length of a status line, a chunk header or an error message.
-    static let longestLine = 4 << 10
+    static let maximumLineBytes = 4 << 10
 }
 
 struct LoadProtocolError: Error, CustomStringConvertible {
@@ -65,26 +65,26 @@ struct LoadProtocolError: Error, CustomStringConvertible {
 }
 
 /// Generates the key of a record from its number: the prefix, followed by the number as twelve digits.
-struct LoadNames: Sendable {
-    static let digits = 12
+struct LoadKeys: Sendable {
+    static let digitCount = 12
     let prefix: [UInt8]
 
     init(prefix: String) { self.prefix = Array(prefix.utf8) }
 
-    var length: Int { prefix.count + LoadNames.digits }
+    var length: Int { prefix.count + LoadKeys.digitCount }
 
     /// Returns the key of the record with the given number.
-    /// - Parameter dropping: the number of digits to omit at the end. Omitting n digits gives the common prefix of 10^n
-    ///   records.
-    func bytes(_ number: Int, dropping: Int = 0) -> [UInt8] {
+    /// - Parameter droppingDigits: the number of digits to omit at the end. Omitting n digits gives the common prefix
+    ///   of 10^n records.
+    func key(_ recordNumber: Int, droppingDigits: Int = 0) -> [UInt8] {
         [UInt8](unsafeUninitializedCapacity: length) { buffer, count in
             for (index, byte) in prefix.enumerated() { buffer[index] = byte }
-            var rest = number
+            var remaining = recordNumber
             for index in stride(from: length - 1, through: prefix.count, by: -1) {
-                buffer[index] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10)
-                rest /= 10
+                buffer[index] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: remaining % 10)
+                remaining /= 10
             }
-            count = length - dropping
+            count = length - droppingDigits
         }
     }
 }
@@ -106,13 +106,13 @@ extension ByteBuffer {
     /// Appends the bytes as Base64 (RFC 4648), with padding.
     mutating func writeBase64(_ bytes: [UInt8]) {
         for start in stride(from: 0, to: bytes.count, by: 3) {
-            let left = bytes.count - start
+            let remainingCount = bytes.count - start
             let bits =
-                UInt32(bytes[start]) << 16 | (left > 1 ? UInt32(bytes[start + 1]) << 8 : 0)
-                | (left > 2 ? UInt32(bytes[start + 2]) : 0)
+                UInt32(bytes[start]) << 16 | (remainingCount > 1 ? UInt32(bytes[start + 1]) << 8 : 0)
+                | (remainingCount > 2 ? UInt32(bytes[start + 2]) : 0)
             for index in 0..<4 {
                 let digit = Int(bits >> UInt32(18 - 6 * index) & 63)
-                writeInteger(index <= left ? ByteBuffer.base64[digit] : UInt8(ascii: "="))
+                writeInteger(index <= remainingCount ? ByteBuffer.base64[digit] : UInt8(ascii: "="))
             }
         }
     }

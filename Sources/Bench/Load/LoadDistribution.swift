@@ -19,45 +19,45 @@ package enum LoadDistribution: String, CaseIterable, Sendable {
 struct ZipfRanks: Sendable {
     private static let theta = 0.99
     private let count: Double
-    private let total: Double
+    private let totalWeight: Double
     private let eta: Double
 
     /// Prepares to draw from `count` ranks. This takes O(count) time: about a second for 30 million.
     init(count: Int) {
         let theta = ZipfRanks.theta
-        var total = 0.0
-        for rank in 1...max(count, 2) { total += pow(Double(rank), -theta) }
+        var totalWeight = 0.0
+        for rank in 1...max(count, 2) { totalWeight += pow(Double(rank), -theta) }
         self.count = Double(max(count, 2))
-        self.total = total
-        eta = (1 - pow(2 / self.count, 1 - theta)) / (1 - (1 + pow(0.5, theta)) / total)
+        self.totalWeight = totalWeight
+        eta = (1 - pow(2 / self.count, 1 - theta)) / (1 - (1 + pow(0.5, theta)) / totalWeight)
     }
 
     /// - Parameter uniform: a uniform random number in `0..<1`.
     func rank(_ uniform: Double) -> Int {
-        let place = uniform * total
-        if place < 1 { return 0 }
-        if place < 1 + pow(0.5, ZipfRanks.theta) { return 1 }
+        let scaled = uniform * totalWeight
+        if scaled < 1 { return 0 }
+        if scaled < 1 + pow(0.5, ZipfRanks.theta) { return 1 }
         return min(Int(count) - 1, Int(count * pow(eta * uniform - eta + 1, 1 / (1 - ZipfRanks.theta))))
     }
 }
 
 /// Chooses the number of the record that each operation accesses. The same seed gives the same choices.
-struct LoadChooser: Sendable {
+struct RecordChooser: Sendable {
     private let distribution: LoadDistribution
-    private let records: Int
+    private let recordCount: Int
     private let ranks: ZipfRanks?
     private var position: Int
     private(set) var random: BenchRandom
 
     /// - Parameters:
-    ///   - records: the number of existing records, which are numbered from 0. At least 1.
+    ///   - recordCount: the number of existing records, which are numbered from 0. At least 1.
     ///   - ranks: a zipfian generator for that many records; `nil` if the distribution needs none.
     ///   - first: the record at which the sequential distribution starts.
-    init(_ distribution: LoadDistribution, records: Int, ranks: ZipfRanks?, seed: UInt64, first: Int) {
+    init(_ distribution: LoadDistribution, recordCount: Int, ranks: ZipfRanks?, seed: UInt64, first: Int) {
         self.distribution = distribution
-        self.records = records
+        self.recordCount = recordCount
         self.ranks = ranks
-        position = first % records
+        position = first % recordCount
         random = BenchRandom(seed: seed)
     }
 
@@ -65,22 +65,22 @@ struct LoadChooser: Sendable {
         distribution == .zipfian || distribution == .latest ? ZipfRanks(count: records) : nil
     }
 
-    mutating func below(_ bound: Int) -> Int { random.below(bound) }
+    mutating func randomBelow(_ bound: Int) -> Int { random.below(bound) }
 
     /// Chooses the next record.
     /// - Parameter inserted: the numbers of the records that were inserted during the run, oldest first.
     mutating func next(inserted: [Int]) -> Int {
         switch distribution {
-        case .uniform: return random.below(records)
+        case .uniform: return random.below(recordCount)
         case .sequential:
-            defer { position = position + 1 == records ? 0 : position + 1 }
+            defer { position = position + 1 == recordCount ? 0 : position + 1 }
             return position
         case .zipfian:
-            let rank = min(ranks?.rank(fraction()) ?? 0, records - 1)
-            return Int(LoadChooser.scatter(UInt64(rank)) % UInt64(records))
+            let rank = min(ranks?.rank(randomFraction()) ?? 0, recordCount - 1)
+            return Int(RecordChooser.scatter(UInt64(rank)) % UInt64(recordCount))
         case .latest:
-            let age = min(ranks?.rank(fraction()) ?? 0, records - 1)
-            return age < inserted.count ? inserted[inserted.count - 1 - age] : records - 1 - (age - inserted.count)
+            let age = min(ranks?.rank(randomFraction()) ?? 0, recordCount - 1)
+            return age < inserted.count ? inserted[inserted.count - 1 - age] : recordCount - 1 - (age - inserted.count)
         }
     }
 
@@ -93,15 +93,15 @@ struct LoadChooser: Sendable {
         while !isHeld(number) {
             // After too many draws, fall back to a linear search, because a server may hold only records that are never
             // drawn.
-            number = draws < LoadChooser.attempts ? next(inserted: inserted) : (number + 1) % records
+            number = draws < RecordChooser.maximumDraws ? next(inserted: inserted) : (number + 1) % recordCount
             draws += 1
         }
         return number
     }
 
-    private static let attempts = 1_000
+    private static let maximumDraws = 1_000
 
-    private mutating func fraction() -> Double { Double(random.next() >> 11) / Double(1 << 53) }
+    private mutating func randomFraction() -> Double { Double(random.next() >> 11) / Double(1 << 53) }
 
     /// Hashes the number's bytes with FNV-1a, to scatter popular records over the key space.
     private static func scatter(_ number: UInt64) -> UInt64 {

@@ -21,23 +21,23 @@ package enum LoadOperation: String, CaseIterable, Sendable {
 package struct LoadMix: Sendable, Hashable {
     package var name: String
     /// The percentage of each operation. The values add up to 100.
-    package var shares: [LoadOperation: Int]
+    package var percentages: [LoadOperation: Int]
     package var distribution: LoadDistribution
 
     /// The YCSB workloads (Cooper et al., "Benchmarking Cloud Serving Systems with YCSB", 2010), and workloads with a
     /// single kind of operation.
     package static let presets: [LoadMix] = [
-        LoadMix(name: "get", shares: [.read: 100], distribution: .uniform),
-        LoadMix(name: "put", shares: [.update: 100], distribution: .uniform),
-        LoadMix(name: "cas", shares: [.modify: 100], distribution: .uniform),
-        LoadMix(name: "txn", shares: [.transact: 100], distribution: .uniform),
-        LoadMix(name: "count", shares: [.count: 100], distribution: .uniform),
-        LoadMix(name: "a", shares: [.read: 50, .update: 50], distribution: .zipfian),
-        LoadMix(name: "b", shares: [.read: 95, .update: 5], distribution: .zipfian),
-        LoadMix(name: "c", shares: [.read: 100], distribution: .zipfian),
-        LoadMix(name: "d", shares: [.read: 95, .insert: 5], distribution: .latest),
-        LoadMix(name: "e", shares: [.scan: 95, .insert: 5], distribution: .zipfian),
-        LoadMix(name: "f", shares: [.read: 50, .modify: 50], distribution: .zipfian),
+        LoadMix(name: "get", percentages: [.read: 100], distribution: .uniform),
+        LoadMix(name: "put", percentages: [.update: 100], distribution: .uniform),
+        LoadMix(name: "cas", percentages: [.modify: 100], distribution: .uniform),
+        LoadMix(name: "txn", percentages: [.transact: 100], distribution: .uniform),
+        LoadMix(name: "count", percentages: [.count: 100], distribution: .uniform),
+        LoadMix(name: "a", percentages: [.read: 50, .update: 50], distribution: .zipfian),
+        LoadMix(name: "b", percentages: [.read: 95, .update: 5], distribution: .zipfian),
+        LoadMix(name: "c", percentages: [.read: 100], distribution: .zipfian),
+        LoadMix(name: "d", percentages: [.read: 95, .insert: 5], distribution: .latest),
+        LoadMix(name: "e", percentages: [.scan: 95, .insert: 5], distribution: .zipfian),
+        LoadMix(name: "f", percentages: [.read: 50, .modify: 50], distribution: .zipfian),
     ]
 
     package static func preset(_ name: String) -> LoadMix? { presets.first { $0.name == name } }
@@ -45,10 +45,10 @@ package struct LoadMix: Sendable, Hashable {
     /// Returns the operation for a number from 0 to 99. A uniformly random number yields the operations in the mix's
     /// proportions.
     func operation(_ number: Int) -> LoadOperation {
-        var rest = number
+        var remaining = number
         for operation in LoadOperation.allCases {
-            rest -= shares[operation] ?? 0
-            if rest < 0 { return operation }
+            remaining -= percentages[operation] ?? 0
+            if remaining < 0 { return operation }
         }
         return .read
     }

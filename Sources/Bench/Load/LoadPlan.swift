@@ -4,20 +4,20 @@ package struct LoadPlan: Sendable {
     package var endpoints: [LoadEndpoint] = []
     package var target = LoadTarget.kv
     package var mix = LoadMix.presets[0]
-    package var connections = 64
-    package var threads = 1
-    package var records = 100_000
+    package var connectionCount = 64
+    package var threadCount = 1
+    package var recordCount = 100_000
     package var valueBytes = 100
     /// The total number of operations per second, sent on a fixed schedule (open loop). `nil` for a closed loop, in
     /// which each connection sends its next request when it receives a response.
     package var rate: Int?
     package var warmUpSeconds = 3
-    package var seconds = 10
+    package var measurementSeconds = 10
     package var timeoutSeconds = 20
     /// Whether to write all records before the warm-up.
-    package var loads = true
+    package var preloadsRecords = true
     /// Whether the content of every response is checked during the measurement. Loading and warm-up always check it.
-    package var checks = false
+    package var checksContent = false
     package var seed: UInt64 = 1
     package var prefix = "bench/"
 
@@ -26,26 +26,26 @@ package struct LoadPlan: Sendable {
     /// The validation errors that prevent this plan from running.
     package var problems: [String] {
         var problems: [String] = []
-        func require(_ holds: Bool, _ problem: String) { if !holds { problems.append(problem) } }
+        func require(_ condition: Bool, _ problem: String) { if !condition { problems.append(problem) } }
         require(!endpoints.isEmpty, "specify at least one server")
-        require(1...16_384 ~= connections, "connections must be 1 to 16384")
-        require(1...64 ~= threads, "threads must be 1 to 64")
+        require(1...16_384 ~= connectionCount, "connections must be 1 to 16384")
+        require(1...64 ~= threadCount, "threads must be 1 to 64")
         require(
             // Divide instead of multiplying, because the product of numbers from the command line could overflow.
-            connections / max(1, threads) >= endpoints.count,
+            connectionCount / max(1, threadCount) >= endpoints.count,
             "connections must be at least threads times servers, so that every server gets load")
-        require(1...100_000_000 ~= records, "records must be 1 to 100000000")
+        require(1...100_000_000 ~= recordCount, "records must be 1 to 100000000")
         require(1...(4 << 20) ~= valueBytes, "value bytes must be 1 to 4194304")
         require(rate.map { 1...10_000_000 ~= $0 } ?? true, "rate must be 1 to 10000000 operations per second")
         require(0...3_600 ~= warmUpSeconds, "warm-up must be 0 to 3600 seconds")
-        require(1...86_400 ~= seconds, "seconds must be 1 to 86400")
+        require(1...86_400 ~= measurementSeconds, "seconds must be 1 to 86400")
         require(1...600 ~= timeoutSeconds, "timeout must be 1 to 600 seconds")
-        require(mix.shares.values.reduce(0, +) == 100, "the percentages of a mix must add up to 100")
+        require(mix.percentages.values.reduce(0, +) == 100, "the percentages of a mix must add up to 100")
         require(
             !prefix.isEmpty && prefix.utf8.count <= 64
                 && prefix.utf8.allSatisfy { 0x61...0x7A ~= $0 || 0x30...0x39 ~= $0 || [0x2D, 0x2F, 0x2E].contains($0) },
             "the key prefix must be 1 to 64 characters of a-z, 0-9, '-', '.', '/'")
-        for operation in LoadOperation.allCases where mix.shares[operation, default: 0] > 0 {
+        for operation in LoadOperation.allCases where mix.percentages[operation, default: 0] > 0 {
             require(target.operations.contains(operation), "\(target.rawValue) does not support \(operation.rawValue)")
         }
         return problems
@@ -93,12 +93,13 @@ package struct LoadEndpoint: Sendable, Hashable, CustomStringConvertible {
 
     /// Parses `host:port`, optionally with a leading `http://` and a trailing `/`; `nil` for any other text.
     package init?(_ text: String) {
-        var rest = text[...]
-        if rest.hasPrefix("http://") { rest = rest.dropFirst(7) }
-        if rest.hasSuffix("/") { rest = rest.dropLast() }
-        guard let colon = rest.lastIndex(of: ":"), let port = UInt16(rest[rest.index(after: colon)...]), port > 0
+        var remaining = text[...]
+        if remaining.hasPrefix("http://") { remaining = remaining.dropFirst(7) }
+        if remaining.hasSuffix("/") { remaining = remaining.dropLast() }
+        guard let colon = remaining.lastIndex(of: ":"), let port = UInt16(remaining[remaining.index(after: colon)...]),
+            port > 0
         else { return nil }
-        var host = rest[..<colon]
+        var host = remaining[..<colon]
         if host.hasPrefix("["), host.hasSuffix("]") { host = host.dropFirst().dropLast() }
         guard !host.isEmpty, host.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F && $0 != 0x2F }) else { return nil }
         self.init(host: String(host), port: Int(port))

@@ -22,37 +22,37 @@ extension LoadReport {
         """
 
     private var ratePlot: String {
-        let points = result.tally.seconds.enumerated().map { (Double($0.offset + 1), Double($0.element)) }
+        let points = result.tally.completedPerSecond.enumerated().map { (Double($0.offset + 1), Double($0.element)) }
         return CurvePlot(
             caption: "Operations per second", horizontalLabel: "seconds",
-            curves: [CurvePlot.Curve(name: "all", points: points)], ticks: nil, isLogarithmic: false,
-            format: BenchFormat.metric
+            curves: [CurvePlot.Curve(name: "all", points: points)], horizontalTicks: nil, isLogarithmic: false,
+            format: BenchFormat.number
         ).svg
     }
 
     /// Plots percentiles of latency. The horizontal axis is logarithmic in the fraction of slower operations: one in
     /// ten, one in a hundred, and so on.
     private var latencyPlot: String {
-        let shares = stride(from: 0.0, through: 4.0, by: 0.1).map { 1 - Self.power(-$0) }
+        let fractions = stride(from: 0.0, through: 4.0, by: 0.1).map { 1 - Self.powerOfTen(-$0) }
         let curves = LoadOperation.allCases.compactMap { operation -> CurvePlot.Curve? in
             let latency = result.tally.latency(operation)
             guard latency.count > 0 else { return nil }
             // Omit a percentile if less than one operation would be slower than it, because such a percentile is
             // meaningless.
-            let points = shares.enumerated().filter { 1 - $0.element >= 1 / Double(latency.count) }.compactMap {
-                index, share in
-                result.percentile(share, latency).map { (Double(index) / 10, max(Double($0) / 1e6, 0.001)) }
+            let points = fractions.enumerated().filter { 1 - $0.element >= 1 / Double(latency.count) }.compactMap {
+                index, fraction in
+                result.percentile(fraction, latency).map { (Double(index) / 10, max(Double($0) / 1e6, 0.001)) }
             }
             return CurvePlot.Curve(name: operation.rawValue, points: points)
         }
         let ticks = [(0.3, "p50"), (1.0, "p90"), (2.0, "p99"), (3.0, "p99.9"), (4.0, "p99.99")]
         return CurvePlot(
             caption: "Latency in milliseconds", horizontalLabel: "percentile", curves: curves,
-            ticks: ticks, isLogarithmic: true, format: BenchFormat.metric
+            horizontalTicks: ticks, isLogarithmic: true, format: BenchFormat.number
         ).svg
     }
 
-    private static func power(_ exponent: Double) -> Double {
+    private static func powerOfTen(_ exponent: Double) -> Double {
         // A precision of a tenth of a decade is enough.
         var value = 1.0
         for _ in 0..<Int((abs(exponent) * 10).rounded()) { value *= 1.258_925_411_794_167_2 }

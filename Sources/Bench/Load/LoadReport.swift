@@ -14,27 +14,30 @@ package struct LoadReport {
     /// Names and values that describe the measurement.
     var facts: [(String, String)] {
         let mix = LoadOperation.allCases.compactMap { operation in
-            plan.mix.shares[operation].map { "\($0)% \(operation.rawValue)" }
+            plan.mix.percentages[operation].map { "\($0)% \(operation.rawValue)" }
         }
         var facts = [
             ("target", "\(plan.target.rawValue): \(plan.endpoints.map(\.description).joined(separator: " "))"),
             ("durability", plan.target.guarantees + ", unless configured otherwise"),
             ("mix", "\(plan.mix.name): \(mix.joined(separator: ", ")), \(plan.mix.distribution.rawValue)"),
-            ("records", "\(plan.records), values of \(plan.valueBytes) bytes"),
-            ("connections", "\(plan.connections), from \(plan.threads) thread(s)"),
+            ("records", "\(plan.recordCount), values of \(plan.valueBytes) bytes"),
+            ("connections", "\(plan.connectionCount), from \(plan.threadCount) thread(s)"),
             (
                 "load",
                 plan.rate.map { "open loop: \($0)/s on a fixed schedule; latency is measured from the scheduled time" }
                     ?? "closed loop: each connection sends its next request after the previous response"
             ),
-            ("measured", "\(plan.seconds) s after a warm-up of \(plan.warmUpSeconds) s"),
+            ("measured", "\(plan.measurementSeconds) s after a warm-up of \(plan.warmUpSeconds) s"),
         ]
-        if let loading = result.loading {
-            let rate = Double(loading.done) / max(result.loadingSeconds, 1e-9)
-            facts.append(("loaded", "\(loading.done) records, \(BenchFormat.metric(rate))/s"))
+        if let loading = result.loadingTally {
+            let rate = Double(loading.completedCount) / max(result.loadingSeconds, 1e-9)
+            facts.append(("loaded", "\(loading.completedCount) records, \(BenchFormat.number(rate))/s"))
         }
         facts.append(
-            ("generator", "\(BenchFormat.metric(result.generatorMicroseconds)) µs of CPU time per operation"))
+            (
+                "generator",
+                "\(BenchFormat.number(result.generatorMicrosecondsPerOperation)) µs of CPU time per operation"
+            ))
         if !Build.isOptimized { facts.append(("build", "unoptimized")) }
         return facts
     }
@@ -44,16 +47,17 @@ package struct LoadReport {
         var warnings = tally.failures.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.map { name, count in
             "\(count) operations failed: \(name)"
         }
-        if tally.conflicts > 0 {
-            warnings.append("\(tally.conflicts) conditional writes conflicted with a newer version")
+        if tally.conflictCount > 0 {
+            warnings.append("\(tally.conflictCount) conditional writes conflicted with a newer version")
         }
-        if tally.missing > 0 { warnings.append("\(tally.missing) operations found no record") }
-        if tally.neverSent > 0 {
-            warnings.append("\(tally.neverSent) scheduled operations were never sent because no connection was free")
+        if tally.missingCount > 0 { warnings.append("\(tally.missingCount) operations found no record") }
+        if tally.neverSentCount > 0 {
+            warnings.append(
+                "\(tally.neverSentCount) scheduled operations were never sent because no connection was free")
         }
-        let ends = (tally.sent.min() ?? 0, tally.sent.max() ?? 0)
-        if ends.0 * 2 < ends.1 {
-            warnings.append("uneven load: servers received between \(ends.0) and \(ends.1) operations")
+        let sentRange = (tally.sentPerServer.min() ?? 0, tally.sentPerServer.max() ?? 0)
+        if sentRange.0 * 2 < sentRange.1 {
+            warnings.append("uneven load: servers received between \(sentRange.0) and \(sentRange.1) operations")
         }
         return warnings
     }
@@ -70,11 +74,11 @@ package struct LoadReport {
     private func row(_ name: String, _ latency: LatencyHistogram) -> [String] {
         // Derive the rate from this row's fraction of all responses, and not from its count. The count includes
         // responses that arrived after the measurement ended, which the rate excludes.
-        let share = Double(latency.count) / Double(max(1, tally.latency.count))
-        return [name, String(latency.count), BenchFormat.metric(result.perSecond * share)]
+        let fraction = Double(latency.count) / Double(max(1, tally.latency.count))
+        return [name, String(latency.count), BenchFormat.number(result.operationsPerSecond * fraction)]
             + LoadResult.percentiles.map { percentile in
-                result.percentile(percentile.share, latency).map { BenchFormat.metric(Double($0) / 1e6) }
-                    ?? (tally.neverSent > 0 ? "not sent" : "none")
+                result.percentile(percentile.share, latency).map { BenchFormat.number(Double($0) / 1e6) }
+                    ?? (tally.neverSentCount > 0 ? "not sent" : "none")
             }
     }
 
@@ -89,10 +93,10 @@ package struct LoadReport {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .prettyPrinted, .withoutEscapingSlashes]
         encoder.keyEncodingStrategy = .convertToSnakeCase
-        return try encoder.encode(Document(result))
+        return try encoder.encode(ResultDocument(result))
     }
 
-    private struct Document: Encodable {
+    private struct ResultDocument: Encodable {
         struct Operation: Encodable {
             var count: UInt64
             var latencyNs: [String: UInt64?]
@@ -138,27 +142,27 @@ package struct LoadReport {
             servers = plan.endpoints.map(\.description)
             mix = plan.mix.name
             distribution = plan.mix.distribution.rawValue
-            connections = plan.connections
-            threads = plan.threads
-            records = plan.records
+            connections = plan.connectionCount
+            threads = plan.threadCount
+            records = plan.recordCount
             valueBytes = plan.valueBytes
             rate = plan.rate
-            seconds = plan.seconds
+            seconds = plan.measurementSeconds
             seed = plan.seed
             prefix = plan.prefix
-            checks = plan.checks
+            checks = plan.checksContent
             warmUpSeconds = plan.warmUpSeconds
             timeoutSeconds = plan.timeoutSeconds
-            done = tally.done
-            perSecond = result.perSecond
-            conflicts = tally.conflicts
-            missing = tally.missing
-            neverSent = tally.neverSent
+            done = tally.completedCount
+            perSecond = result.operationsPerSecond
+            conflicts = tally.conflictCount
+            missing = tally.missingCount
+            neverSent = tally.neverSentCount
             failed = tally.failures
-            sent = tally.sent
-            eachSecond = tally.seconds
-            loadedPerSecond = result.loading.map { Double($0.done) / max(result.loadingSeconds, 1e-9) }
-            generatorMicroseconds = result.generatorMicroseconds
+            sent = tally.sentPerServer
+            eachSecond = tally.completedPerSecond
+            loadedPerSecond = result.loadingTally.map { Double($0.completedCount) / max(result.loadingSeconds, 1e-9) }
+            generatorMicroseconds = result.generatorMicrosecondsPerOperation
             let latencies = { (latency: LatencyHistogram) in
                 Dictionary(
                     uniqueKeysWithValues: LoadResult.percentiles.map { ($0.name, result.percentile($0.share, latency)) }

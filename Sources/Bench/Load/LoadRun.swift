@@ -46,24 +46,24 @@ package enum LoadRun {
         _ plan: LoadPlan, _ slots: [[ClosedRange<UInt16>]]?, _ progress: @escaping @Sendable (Progress) -> Void,
         dialect: @escaping @Sendable (Int) -> Dialect
     ) async throws -> LoadResult {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: plan.threads)
-        let names = LoadNames(prefix: plan.prefix)
-        let serverRecords = plan.endpoints.indices.map { LoadServerRecords(slots: slots?[$0], names: names) }
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: plan.threadCount)
+        let names = LoadKeys(prefix: plan.prefix)
+        let serverRecords = plan.endpoints.indices.map { LoadServerRecords(slots: slots?[$0], keys: names) }
         for (endpoint, heldRecords) in zip(plan.endpoints, serverRecords)
-        where !(0..<plan.records).contains(where: heldRecords.contains) {
-            throw LoadError("\(endpoint) holds none of the \(plan.records) record(s); use more records")
+        where !(0..<plan.recordCount).contains(where: heldRecords.contains) {
+            throw LoadError("\(endpoint) holds none of the \(plan.recordCount) record(s); use more records")
         }
         let stop = LoadStopFlag()
-        let ranks = LoadChooser.ranks(plan.mix.distribution, records: plan.records)
+        let ranks = RecordChooser.ranks(plan.mix.distribution, records: plan.recordCount)
         let workers = group.makeIterator().enumerated().map { index, loop in
             LoadWorker(
-                plan, index: index, loop: loop, serverRecords: serverRecords, ranks: ranks, stop: stop,
+                plan, index: index, loop: loop, serverRecords: serverRecords, ranks: ranks, stopFlag: stop,
                 makeDialect: dialect)
         }
         let result: Result<LoadResult, any Error>
         do {
             try await connect(workers, plan)
-            result = .success(try await phases(workers, plan, progress))
+            result = .success(try await runPhases(workers, plan, progress))
         } catch {
             result = .failure(error)
         }
@@ -75,34 +75,34 @@ package enum LoadRun {
     private static func connect<Dialect>(_ workers: [LoadWorker<Dialect>], _ plan: LoadPlan) async throws {
         do {
             for (index, worker) in workers.enumerated() {
-                let numbers = Array(
-                    plan.connections * index / workers.count..<plan.connections * (index + 1) / workers.count)
-                try await worker.loop.flatSubmit { worker.connect(numbers) }.get()
+                let connectionIndexes = Array(
+                    plan.connectionCount * index / workers.count..<plan.connectionCount * (index + 1) / workers.count)
+                try await worker.loop.flatSubmit { worker.connect(connectionIndexes) }.get()
             }
         } catch {
             let servers = plan.endpoints.map(\.description).joined(separator: ", ")
-            throw LoadError("cannot open \(plan.connections) connections to \(servers): \(error)")
+            throw LoadError("cannot open \(plan.connectionCount) connections to \(servers): \(error)")
         }
     }
 
-    private static func phases<Dialect>(
+    private static func runPhases<Dialect>(
         _ workers: [LoadWorker<Dialect>], _ plan: LoadPlan, _ progress: @escaping @Sendable (Progress) -> Void
     ) async throws -> LoadResult {
         var result = LoadResult(plan: plan)
-        if plan.loads {
-            let (tally, seconds) = try await runPhase(workers, "loading", plan.records, progress) {
-                LoadPhase(kind: .loading, begin: $0, end: .max, isChecked: true)
+        if plan.preloadsRecords {
+            let (tally, seconds) = try await runPhase(workers, "loading", plan.recordCount, progress) {
+                LoadPhase(kind: .loading, startsAt: $0, endsAt: .max, checksContent: true)
             }
             // Loading tolerates no failure, because a missing record would affect all later phases.
             try requireNoFailures(tally, "loading", tolerating: [])
-            result.loading = tally
+            result.loadingTally = tally
             result.loadingSeconds = seconds
         }
         func phase(_ seconds: Int, isChecked: Bool) -> @Sendable (UInt64) -> LoadPhase {
             let interval = plan.rate.map { Double(workers.count) * 1e9 / Double($0) }
             return { now in
                 LoadPhase(
-                    kind: .mix, begin: now, end: now + UInt64(seconds) * 1_000_000_000, isChecked: isChecked,
+                    kind: .mix, startsAt: now, endsAt: now + UInt64(seconds) * 1_000_000_000, checksContent: isChecked,
                     interval: interval)
             }
         }
@@ -112,11 +112,11 @@ package enum LoadRun {
             let tally = try await runPhase(workers, "warming up", 0, progress, warmUp).0
             try requireNoFailures(tally, "warming up", tolerating: ["status 503"])
         }
-        let before = BenchClock.processTime()
+        let cpuTimeBefore = BenchClock.processCPUTime()
         (result.tally, _) = try await runPhase(
-            workers, "measuring", 0, progress, phase(plan.seconds, isChecked: plan.checks))
-        result.tally.fill(seconds: plan.seconds)
-        result.generatorSeconds = Double(BenchClock.processTime() - before) / 1e9
+            workers, "measuring", 0, progress, phase(plan.measurementSeconds, isChecked: plan.checksContent))
+        result.tally.padCounts(toSeconds: plan.measurementSeconds)
+        result.generatorCPUSeconds = Double(BenchClock.processCPUTime() - cpuTimeBefore) / 1e9
         return result
     }
 
@@ -124,10 +124,10 @@ package enum LoadRun {
         _ workers: [LoadWorker<Dialect>], _ stage: String, _ total: Int,
         _ progress: @escaping @Sendable (Progress) -> Void, _ makePhase: @Sendable (UInt64) -> LoadPhase
     ) async throws -> (LoadTally, Double) {
-        let already = workers.reduce(0) { $0 + $1.finished.load(ordering: .relaxed) }
+        let finishedBefore = workers.reduce(0) { $0 + $1.finishedCount.load(ordering: .relaxed) }
         let reporter = Task {
             while !Task.isCancelled {
-                let done = workers.reduce(0) { $0 + $1.finished.load(ordering: .relaxed) } - already
+                let done = workers.reduce(0) { $0 + $1.finishedCount.load(ordering: .relaxed) } - finishedBefore
                 progress(Progress(stage: stage, done: done, total: total))
                 try await Task.sleep(for: .milliseconds(200))
             }
@@ -139,11 +139,11 @@ package enum LoadRun {
             phase.offset = (phase.interval ?? 0) * Double(index) / Double(workers.count)
             return worker.loop.flatSubmit { [phase] in worker.run(phase) }
         }
-        var all = LoadTally(servers: workers.first?.servers ?? 0)
+        var combined = LoadTally(servers: workers.first?.serverCount ?? 0)
         let result: Result<(LoadTally, Double), any Error>
         do {
-            for future in futures { all.add(try await future.get()) }
-            result = .success((all, Double(BenchClock.now() - begin) / 1e9))
+            for future in futures { combined.add(try await future.get()) }
+            result = .success((combined, Double(BenchClock.now() - begin) / 1e9))
         } catch {
             result = .failure(error)
         }
@@ -156,11 +156,11 @@ package enum LoadRun {
     private static func requireNoFailures(
         _ tally: LoadTally, _ stage: String, tolerating names: Set<String>
     ) throws(LoadError) {
-        let serious = tally.failures.filter { !names.contains($0.key) }
-        if let (name, count) = serious.max(by: { ($0.value, $1.key) < ($1.value, $0.key) }) {
+        let untolerated = tally.failures.filter { !names.contains($0.key) }
+        if let (name, count) = untolerated.max(by: { ($0.value, $1.key) < ($1.value, $0.key) }) {
             throw LoadError(
                 """
-                \(stage): \(count) of \(tally.failed + tally.latency.countAsInt) operations failed with: \
+                \(stage): \(count) of \(tally.failedCount + tally.latency.countAsInt) operations failed with: \
                 \(name); aborting, because the benchmark would measure errors
                 """)
         }

@@ -8,37 +8,40 @@ package struct LoadTally: Sendable {
     package private(set) var latencies = [LatencyHistogram](
         repeating: LatencyHistogram(), count: LoadOperation.allCases.count)
     /// The number of operations that completed without failure before the phase ended.
-    package private(set) var done = 0
+    package private(set) var completedCount = 0
     /// The number of conditional writes that were rejected because another client wrote first. They are not failures,
-    /// so `done` includes them, as it does operations on missing records.
-    package private(set) var conflicts = 0
-    package private(set) var missing = 0
+    /// so `completedCount` includes them, as it does operations on missing records.
+    package private(set) var conflictCount = 0
+    /// The number of operations that found no record.
+    package private(set) var missingCount = 0
     /// The number of failed operations, by error name.
     package private(set) var failures: [String: Int] = [:]
     /// The number of operations that completed without failure in each second of the phase.
-    package private(set) var seconds: [Int] = []
+    package private(set) var completedPerSecond: [Int] = []
     /// The number of operations sent, by server.
-    package private(set) var sent: [Int]
+    package private(set) var sentPerServer: [Int]
     /// The number of operations that were scheduled within the phase, but for which no connection became free before
     /// the phase ended.
-    package internal(set) var neverSent = 0
+    package internal(set) var neverSentCount = 0
 
-    init(servers: Int) { sent = [Int](repeating: 0, count: servers) }
+    init(servers: Int) { sentPerServer = [Int](repeating: 0, count: servers) }
 
-    package var failed: Int { failures.values.reduce(0, +) }
+    package var failedCount: Int { failures.values.reduce(0, +) }
 
     package func latency(_ operation: LoadOperation) -> LatencyHistogram { latencies[operation.index] }
 
     package var latency: LatencyHistogram {
         var all = LatencyHistogram()
-        for one in latencies { all.add(one) }
+        for histogram in latencies { all.add(histogram) }
         return all
     }
 
     /// The number of responses that reported success but had the wrong content.
-    package var wrong: Int { failures.filter { $0.key.hasPrefix(LoadTally.wrong) }.values.reduce(0, +) }
+    package var wrongContentCount: Int {
+        failures.filter { $0.key.hasPrefix(LoadTally.wrongContentPrefix) }.values.reduce(0, +)
+    }
 
-    mutating func send(_ server: Int) { sent[server] += 1 }
+    mutating func recordSend(_ server: Int) { sentPerServer[server] += 1 }
 
     /// Records the outcome of an operation.
     /// - Parameters:
@@ -48,45 +51,46 @@ package struct LoadTally: Sendable {
         _ operation: LoadOperation, _ outcome: LoadResponse.Outcome, latency: UInt64, second: Int?
     ) {
         switch outcome {
-        case .failed(let name): return fail(name)
-        case .wrong(let name): return fail(LoadTally.wrong + name)
-        case .conflict: conflicts += 1
-        case .missing: missing += 1
-        case .done: break
+        case .failed(let name): return recordFailure(name)
+        case .wrongContent(let name): return recordFailure(LoadTally.wrongContentPrefix + name)
+        case .conflict: conflictCount += 1
+        case .missing: missingCount += 1
+        case .succeeded: break
         }
         latencies[operation.index].record(latency)
         guard let second else { return }
-        done += 1
-        fill(seconds: second + 1)
-        seconds[second] += 1
+        completedCount += 1
+        padCounts(toSeconds: second + 1)
+        completedPerSecond[second] += 1
     }
 
     /// Counts failures under an error name. The names come from servers, so their number and length are limited.
-    mutating func fail(_ name: String, count: Int = 1) {
-        let short = String(name.prefix(LoadTally.longestName))
-        let isKnown = failures[short] != nil || failures.count < LoadTally.maximumErrorNames
-        failures[isKnown ? short : "other", default: 0] += count
+    mutating func recordFailure(_ name: String, count: Int = 1) {
+        let truncatedName = String(name.prefix(LoadTally.maximumErrorNameLength))
+        let keepsName = failures[truncatedName] != nil || failures.count < LoadTally.maximumErrorNames
+        failures[keepsName ? truncatedName : "other", default: 0] += count
     }
 
-    static let wrong = "wrong: "
-    private static let longestName = 80
+    /// The prefix of the error name for a response that had the wrong content.
+    static let wrongContentPrefix = "wrong: "
+    private static let maximumErrorNameLength = 80
     /// The maximum number of distinct error names, not counting `other`.
     private static let maximumErrorNames = 64
 
     /// Pads the per-second counts with zeros up to `count` entries.
-    mutating func fill(seconds count: Int) {
-        while seconds.count < count { seconds.append(0) }
+    mutating func padCounts(toSeconds count: Int) {
+        while completedPerSecond.count < count { completedPerSecond.append(0) }
     }
 
     mutating func add(_ other: LoadTally) {
         for index in latencies.indices { latencies[index].add(other.latencies[index]) }
-        done += other.done
-        conflicts += other.conflicts
-        missing += other.missing
-        for (name, count) in other.failures.sorted(by: { $0.key < $1.key }) { fail(name, count: count) }
-        fill(seconds: other.seconds.count)
-        for (second, count) in other.seconds.enumerated() { seconds[second] += count }
-        for (server, count) in other.sent.enumerated() { sent[server] += count }
-        neverSent += other.neverSent
+        completedCount += other.completedCount
+        conflictCount += other.conflictCount
+        missingCount += other.missingCount
+        for (name, count) in other.failures.sorted(by: { $0.key < $1.key }) { recordFailure(name, count: count) }
+        padCounts(toSeconds: other.completedPerSecond.count)
+        for (second, count) in other.completedPerSecond.enumerated() { completedPerSecond[second] += count }
+        for (server, count) in other.sentPerServer.enumerated() { sentPerServer[server] += count }
+        neverSentCount += other.neverSentCount
     }
 }

@@ -3,30 +3,30 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// Drives a set of the load generator's connections on one event loop. Everything except `finished` is confined to that
-/// loop.
+/// Drives a set of the load generator's connections on one event loop. Everything except `finishedCount` is confined to
+/// that loop.
 ///
 /// In a closed loop, each connection sends its next request when it receives a response. In an open loop, operations
 /// are sent on a fixed schedule.
 ///
 /// `@unchecked Sendable`: the worker is passed to the event loop once, after which only the event loop accesses it, and
-/// `finished` is atomic.
+/// `finishedCount` is atomic.
 final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     /// The number of completed operations, for progress reports.
-    let finished = Atomic<Int>(0)
+    let finishedCount = Atomic<Int>(0)
     let loop: any EventLoop
-    var servers: Int { plan.endpoints.count }
+    var serverCount: Int { plan.endpoints.count }
     private let plan: LoadPlan
     private let serverRecords: [LoadServerRecords]
     private let makeDialect: @Sendable (Int) -> Dialect
-    private var chooser: LoadChooser
+    private var chooser: RecordChooser
     var random: BenchRandom
-    private let stop: LoadStopFlag
+    private let stopFlag: LoadStopFlag
     private var connections: [LoadConnection<Dialect>] = []
     /// The connections that are waiting for the next scheduled operation, in an open loop.
-    private var idle = IdleConnectionQueue<Dialect>()
+    private var idleConnections = IdleConnectionQueue<Dialect>()
     /// The number of operations in flight.
-    private var inFlight = 0
+    private var inFlightCount = 0
     /// For each server, the time at which the worker's last connection to that server closed; `nil` while a connection
     /// is open.
     private var disconnectedSince: [UInt64?]
@@ -35,47 +35,51 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     private var completion: EventLoopPromise<LoadTally>?
     private var tally: LoadTally
     /// The number of the phase's scheduled operations that have been sent, in an open loop.
-    private var scheduled = 0
+    private var sentScheduledCount = 0
     private var sendTimer: Scheduled<Void>?
     /// The position in the loading phase, which writes the initial records, for each server. There is a single cursor
     /// if every server serves every record.
-    private var loading: [LoadCursor] = []
-    private var inserting: [LoadCursor]
-    private var inserted: [Int] = []
+    private var loadingCursors: [LoadCursor] = []
+    /// The cursors that yield the numbers of new records for insert operations, arranged like the loading cursors.
+    private var insertCursors: [LoadCursor]
+    /// The numbers of the records that this worker has inserted, oldest first.
+    private var insertedRecords: [Int] = []
 
     /// - Parameters:
-    ///   - index: this worker's index among the `plan.threads` workers.
+    ///   - index: this worker's index among the `plan.threadCount` workers.
     ///   - serverRecords: the records of each server.
-    ///   - stop: a flag that the workers share. A worker sets it if loading fails, and stops loading once it is set.
+    ///   - stopFlag: a flag that the workers share. A worker sets it if loading fails, and stops loading once it is
+    ///     set.
     init(
         _ plan: LoadPlan, index: Int, loop: any EventLoop, serverRecords: [LoadServerRecords], ranks: ZipfRanks?,
-        stop: LoadStopFlag = LoadStopFlag(), makeDialect: @escaping @Sendable (Int) -> Dialect
+        stopFlag: LoadStopFlag = LoadStopFlag(), makeDialect: @escaping @Sendable (Int) -> Dialect
     ) {
         self.plan = plan
         self.loop = loop
         self.serverRecords = serverRecords
-        self.stop = stop
+        self.stopFlag = stopFlag
         disconnectedSince = [UInt64?](repeating: nil, count: plan.endpoints.count)
         self.makeDialect = makeDialect
         let seed = plan.seed &* 1_000_003 &+ UInt64(index)
-        chooser = LoadChooser(
-            plan.mix.distribution, records: plan.records, ranks: ranks, seed: seed,
-            first: plan.records / plan.threads * index)
+        chooser = RecordChooser(
+            plan.mix.distribution, recordCount: plan.recordCount, ranks: ranks, seed: seed,
+            first: plan.recordCount / plan.threadCount * index)
         random = BenchRandom(seed: seed &+ 0x5EED)
         tally = LoadTally(servers: plan.endpoints.count)
-        let cursors = serverRecords.contains { $0.slots != nil } ? plan.endpoints.count : 1
-        let from = { (first: Int, end: Int) in
-            [LoadCursor](repeating: LoadCursor(next: first + index, step: plan.threads, end: end), count: cursors)
+        let cursorCount = serverRecords.contains { $0.slots != nil } ? plan.endpoints.count : 1
+        let makeCursors = { (first: Int, end: Int) in
+            [LoadCursor](
+                repeating: LoadCursor(next: first + index, step: plan.threadCount, end: end), count: cursorCount)
         }
-        loading = from(0, plan.records)
-        inserting = from(plan.records, .max / 2)
+        loadingCursors = makeCursors(0, plan.recordCount)
+        insertCursors = makeCursors(plan.recordCount, .max / 2)
     }
 
     // MARK: - Connections
 
     /// Opens the connections with these global indexes, which are assigned to the servers round-robin.
-    func connect(_ numbers: [Int]) -> EventLoopFuture<Void> {
-        EventLoopFuture.andAllSucceed(numbers.map { open(server: $0 % plan.endpoints.count) }, on: loop)
+    func connect(_ connectionIndexes: [Int]) -> EventLoopFuture<Void> {
+        EventLoopFuture.andAllSucceed(connectionIndexes.map { open(server: $0 % plan.endpoints.count) }, on: loop)
     }
 
     private func open(server: Int) -> EventLoopFuture<Void> {
@@ -85,26 +89,26 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
             .connectTimeout(.seconds(5))
         return bootstrap.channelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
-                let connection = LoadConnection(server: server, dialect: self.makeDialect(server), worker: self)
+                let connection = LoadConnection(serverIndex: server, dialect: self.makeDialect(server), worker: self)
                 try channel.pipeline.syncOperations.addHandler(connection)
             }
         }
         .connect(host: endpoint.host, port: endpoint.port).map { _ in }
     }
 
-    func opened(_ connection: LoadConnection<Dialect>) {
+    func connectionDidOpen(_ connection: LoadConnection<Dialect>) {
         connections.append(connection)
-        disconnectedSince[connection.server] = nil
-        if phase != nil { feed(connection) }
+        disconnectedSince[connection.serverIndex] = nil
+        if phase != nil { sendNextOperation(connection) }
     }
 
-    func closed(_ connection: LoadConnection<Dialect>) {
+    func connectionDidClose(_ connection: LoadConnection<Dialect>) {
         connections.removeAll { $0 === connection }
-        idle.remove { $0 === connection }
-        if !connections.contains(where: { $0.server == connection.server }) {
-            disconnectedSince[connection.server] = BenchClock.now()
+        idleConnections.remove { $0 === connection }
+        if !connections.contains(where: { $0.serverIndex == connection.serverIndex }) {
+            disconnectedSince[connection.serverIndex] = BenchClock.now()
         }
-        reopen(connection.server)
+        reopen(connection.serverIndex)
     }
 
     /// Reconnects after a delay, because a server that is down would otherwise be dialled continuously.
@@ -128,7 +132,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
         let promise = loop.makePromise(of: LoadTally.self)
         completion = promise
         tally = LoadTally(servers: plan.endpoints.count)
-        scheduled = 0
+        sentScheduledCount = 0
         self.phase = phase
         let timeout = UInt64(plan.timeoutSeconds) * 1_000_000_000
         let ticker = loop.scheduleRepeatedTask(
@@ -136,66 +140,68 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
         ) { _ in
             let now = BenchClock.now()
             if now > timeout {
-                for connection in self.connections { connection.expire(before: now - timeout) }
+                for connection in self.connections { connection.timeOutIfSent(before: now - timeout) }
                 self.abortLoadingIfUnreachable(disconnectedBefore: now - timeout)
             }
             self.finishIfOver(now)
         }
         promise.futureResult.whenComplete { _ in ticker.cancel() }
-        for connection in connections { feed(connection) }
+        for connection in connections { sendNextOperation(connection) }
         return promise.futureResult
     }
 
     /// Aborts loading if a server has been unreachable since before `time`, because loading would otherwise wait
     /// forever. The other phases have a fixed duration.
     private func abortLoadingIfUnreachable(disconnectedBefore time: UInt64) {
-        guard phase?.kind == .loading, !stop.isSet else { return }
+        guard phase?.kind == .loading, !stopFlag.isSet else { return }
         for (server, since) in disconnectedSince.enumerated() where since.map({ $0 < time }) ?? false {
-            tally.fail("no connection to \(plan.endpoints[server]) for \(plan.timeoutSeconds) s")
-            stop.set()
+            tally.recordFailure("no connection to \(plan.endpoints[server]) for \(plan.timeoutSeconds) s")
+            stopFlag.set()
         }
     }
 
-    func ended(
-        _ connection: LoadConnection<Dialect>, _ operation: LoadConnection<Dialect>.Pending,
+    func operationDidComplete(
+        _ connection: LoadConnection<Dialect>, _ operation: LoadConnection<Dialect>.PendingOperation,
         _ outcome: LoadResponse.Outcome
     ) {
         let now = BenchClock.now()
         let kind = operation.requestContext.operation
-        inFlight -= 1
-        tally.record(kind, outcome, latency: now - min(now, operation.due), second: phase?.second(now))
-        if kind == .insert, outcome == .done, phase?.kind == .mix { inserted.append(operation.number) }
-        if phase?.kind == .loading, outcome != .done { stop.set() }
-        finished.add(1, ordering: .relaxed)
-        feed(connection)
+        inFlightCount -= 1
+        tally.record(kind, outcome, latency: now - min(now, operation.scheduledAt), second: phase?.elapsedSeconds(now))
+        if kind == .insert, outcome == .succeeded, phase?.kind == .mix {
+            insertedRecords.append(operation.recordNumber)
+        }
+        if phase?.kind == .loading, outcome != .succeeded { stopFlag.set() }
+        finishedCount.add(1, ordering: .relaxed)
+        sendNextOperation(connection)
     }
 
     /// Records a failure that belongs to no operation.
-    func failed(_ name: String) { tally.fail(name) }
+    func recordFailure(_ name: String) { tally.recordFailure(name) }
 
     /// Sends the next operation on a free connection, if it is time to send one. Also called for a connection that can
     /// no longer be used: its operation may have been the last one in flight, and then the phase must finish.
-    private func feed(_ connection: LoadConnection<Dialect>) {
+    private func sendNextOperation(_ connection: LoadConnection<Dialect>) {
         guard let phase else { return }
         let now = BenchClock.now()
-        guard now < phase.end, !(phase.kind == .loading && stop.isSet) else { return finishIfOver(now) }
+        guard now < phase.endsAt, !(phase.kind == .loading && stopFlag.isSet) else { return finishIfOver(now) }
         guard connection.isFree else { return }
-        guard phase.interval != nil else { return send(on: connection, due: max(now, phase.begin), phase) }
-        idle.add(connection)
-        sendDue(phase)
+        guard phase.interval != nil else { return send(on: connection, due: max(now, phase.startsAt), phase) }
+        idleConnections.add(connection)
+        sendScheduledOperations(phase)
     }
 
     /// Sends the operations whose scheduled time has come. Uses the free connections in turn, so that every server gets
     /// its share.
-    private func sendDue(_ phase: LoadPhase) {
+    private func sendScheduledOperations(_ phase: LoadPhase) {
         var now = BenchClock.now()
-        while now < phase.end, !idle.isEmpty {
-            let due = phase.due(scheduled)
+        while now < phase.endsAt, !idleConnections.isEmpty {
+            let due = phase.scheduledTime(sentScheduledCount)
             guard due <= now else { return setSendTimer(at: due, now, phase) }
-            guard let connection = idle.take() else { return }
+            guard let connection = idleConnections.take() else { return }
             // A connection that is being closed can't be used.
             guard connection.isFree else { continue }
-            scheduled += 1
+            sentScheduledCount += 1
             send(on: connection, due: due, phase)
             now = BenchClock.now()
         }
@@ -205,48 +211,50 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     /// nothing is sent then. It is set only for future times, because a timer that reschedules itself without a delay
     /// would keep the loop from reading responses.
     private func setSendTimer(at due: UInt64, _ now: UInt64, _ phase: LoadPhase) {
-        guard sendTimer == nil, due < phase.end, due > now else { return }
+        guard sendTimer == nil, due < phase.endsAt, due > now else { return }
         sendTimer = loop.scheduleTask(in: .nanoseconds(Int64(due - now))) {
             self.sendTimer = nil
-            if let phase = self.phase { self.sendDue(phase) }
+            if let phase = self.phase { self.sendScheduledOperations(phase) }
         }
     }
 
     private func send(on connection: LoadConnection<Dialect>, due: UInt64, _ phase: LoadPhase) {
-        let heldRecords = serverRecords[connection.server]
+        let heldRecords = serverRecords[connection.serverIndex]
         var operation = LoadOperation.insert
         let number: Int
         if phase.kind == .loading {
-            guard let next = loading[cursor(of: connection)].take(where: heldRecords.contains) else {
+            guard let next = loadingCursors[cursorIndex(of: connection)].take(where: heldRecords.contains) else {
                 return finishIfOver(BenchClock.now())
             }
             number = next
         } else {
-            operation = plan.mix.operation(chooser.below(100))
+            operation = plan.mix.operation(chooser.randomBelow(100))
             if operation == .insert {
-                guard let next = inserting[cursor(of: connection)].take(where: heldRecords.contains) else { return }
+                guard let next = insertCursors[cursorIndex(of: connection)].take(where: heldRecords.contains) else {
+                    return
+                }
                 number = next
             } else {
-                number = chooser.next(inserted: inserted, where: heldRecords.contains)
+                number = chooser.next(inserted: insertedRecords, where: heldRecords.contains)
             }
         }
-        tally.send(connection.server)
-        inFlight += 1
-        connection.send(operation, number, due: due, isChecked: phase.isChecked)
+        tally.recordSend(connection.serverIndex)
+        inFlightCount += 1
+        connection.send(operation, number, scheduledAt: due, isChecked: phase.checksContent)
     }
 
-    private func cursor(of connection: LoadConnection<Dialect>) -> Int {
-        loading.count == 1 ? 0 : connection.server
+    private func cursorIndex(of connection: LoadConnection<Dialect>) -> Int {
+        loadingCursors.count == 1 ? 0 : connection.serverIndex
     }
 
     private func finishIfOver(_ now: UInt64) {
-        guard let phase, let completion, inFlight == 0 else { return }
+        guard let phase, let completion, inFlightCount == 0 else { return }
         switch phase.kind {
-        case .loading: guard stop.isSet || loading.allSatisfy({ $0.next >= $0.end }) else { return }
-        case .mix: guard now >= phase.end else { return }
+        case .loading: guard stopFlag.isSet || loadingCursors.allSatisfy({ $0.next >= $0.end }) else { return }
+        case .mix: guard now >= phase.endsAt else { return }
         }
-        tally.neverSent = max(0, phase.count - scheduled)
-        idle.remove { _ in true }
+        tally.neverSentCount = max(0, phase.scheduledOperationCount - sentScheduledCount)
+        idleConnections.remove { _ in true }
         sendTimer?.cancel()
         sendTimer = nil
         self.phase = nil

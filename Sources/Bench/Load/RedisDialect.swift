@@ -4,37 +4,37 @@ import NIOCore
 /// Encodes the load generator's requests in Redis's protocol (RESP 2), and parses the replies. It does not follow
 /// redirects, so each request must go to the server that holds its key.
 struct RedisDialect: LoadDialect {
-    private let names: LoadNames
+    private let keys: LoadKeys
     private let values: [[UInt8]]
     private let valueBytes: Int
 
     init(_ plan: LoadPlan) {
-        names = LoadNames(prefix: plan.prefix)
+        keys = LoadKeys(prefix: plan.prefix)
         values = LoadValues.make(bytes: plan.valueBytes, seed: plan.seed)
         valueBytes = plan.valueBytes
     }
 
     func write(
-        _ operation: LoadOperation, _ number: Int, into buffer: inout ByteBuffer, random: inout BenchRandom
+        _ operation: LoadOperation, _ recordNumber: Int, into buffer: inout ByteBuffer, random: inout BenchRandom
     ) {
         if operation == .read {
             buffer.writeStaticString("*2\r\n$3\r\nGET\r\n")
-            bulk(names.bytes(number), into: &buffer)
+            writeBulkString(keys.key(recordNumber), into: &buffer)
         } else {
             buffer.writeStaticString("*3\r\n$3\r\nSET\r\n")
-            bulk(names.bytes(number), into: &buffer)
-            bulk(values[random.below(values.count)], into: &buffer)
+            writeBulkString(keys.key(recordNumber), into: &buffer)
+            writeBulkString(values[random.below(values.count)], into: &buffer)
         }
     }
 
     /// Never called, because `LoadTarget.operations` excludes `modify` for Redis.
     func writeConditionally(
-        _ number: Int, version: [UInt8], into buffer: inout ByteBuffer, random: inout BenchRandom
+        _ recordNumber: Int, version: [UInt8], into buffer: inout ByteBuffer, random: inout BenchRandom
     ) {
-        write(.update, number, into: &buffer, random: &random)
+        write(.update, recordNumber, into: &buffer, random: &random)
     }
 
-    private func bulk(_ bytes: [UInt8], into buffer: inout ByteBuffer) {
+    private func writeBulkString(_ bytes: [UInt8], into buffer: inout ByteBuffer) {
         buffer.writeStaticString("$")
         buffer.writeString(String(bytes.count))
         buffer.writeStaticString("\r\n")
@@ -50,13 +50,14 @@ struct RedisDialect: LoadDialect {
         switch reply {
         case .error(let text):
             return LoadResponse(outcome: .failed(String(text.prefix { $0 != " " })))
-        case .none: return LoadResponse(outcome: requestContext.operation == .read ? .missing : .wrong("no value"))
+        case .none:
+            return LoadResponse(outcome: requestContext.operation == .read ? .missing : .wrongContent("no value"))
         case .bulk(let count):
-            let isValid = requestContext.operation == .read && (!requestContext.isChecked || count == valueBytes)
-            return LoadResponse(outcome: isValid ? .done : .wrong("a value of \(count) bytes"))
+            let isValid = requestContext.operation == .read && (!requestContext.checksContent || count == valueBytes)
+            return LoadResponse(outcome: isValid ? .succeeded : .wrongContent("a value of \(count) bytes"))
         case .simple(let text):
             let isValid = requestContext.operation != .read && text == "OK"
-            return LoadResponse(outcome: isValid ? .done : .wrong("\"\(text)\""))
+            return LoadResponse(outcome: isValid ? .succeeded : .wrongContent("\"\(text)\""))
         }
     }
 }
@@ -67,6 +68,7 @@ enum RedisReply: Equatable {
     case error(String)
     /// A bulk string of this length in bytes.
     case bulk(Int)
+    /// The null bulk string, which Redis returns for a missing key.
     case none
 
     /// Parses the reply at the start of `bytes`.
@@ -74,22 +76,22 @@ enum RedisReply: Equatable {
     static func read(_ bytes: ByteBufferView) throws(LoadProtocolError) -> (RedisReply, Int)? {
         guard let first = bytes.first else { return nil }
         guard let end = bytes.firstIndex(of: UInt8(ascii: "\r")), bytes.index(after: end) < bytes.endIndex else {
-            guard bytes.count < LoadLimits.longestLine else {
+            guard bytes.count < LoadLimits.maximumLineBytes else {
                 throw LoadProtocolError("a line of a Redis reply is not terminated")
             }
             return nil
         }
         let text = String(decoding: bytes[(bytes.startIndex + 1)..<end], as: UTF8.self)
-        let line = end + 2 - bytes.startIndex
+        let lineLength = end + 2 - bytes.startIndex
         switch first {
-        case UInt8(ascii: "+"), UInt8(ascii: ":"): return (.simple(text), line)
-        case UInt8(ascii: "-"): return (.error(text), line)
+        case UInt8(ascii: "+"), UInt8(ascii: ":"): return (.simple(text), lineLength)
+        case UInt8(ascii: "-"): return (.error(text), lineLength)
         case UInt8(ascii: "$"):
-            guard let count = Int(text), -1...LoadLimits.longestBody ~= count else {
+            guard let count = Int(text), -1...LoadLimits.maximumBodyBytes ~= count else {
                 throw LoadProtocolError("a Redis reply has the invalid length \"\(text.prefix(20))\"")
             }
-            if count < 0 { return (.none, line) }
-            return bytes.count >= line + count + 2 ? (.bulk(count), line + count + 2) : nil
+            if count < 0 { return (.none, lineLength) }
+            return bytes.count >= lineLength + count + 2 ? (.bulk(count), lineLength + count + 2) : nil
         default: throw LoadProtocolError("a Redis reply starts with the unexpected byte \(first)")
         }
     }

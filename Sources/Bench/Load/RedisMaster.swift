@@ -22,15 +22,15 @@ struct RedisMaster: Equatable {
     }
 
     private static func discover(_ endpoint: LoadEndpoint) async throws(LoadError) -> [RedisMaster] {
-        let cluster = parse(try await queryClusterNodes(endpoint))
-        guard !cluster.isEmpty else {
+        let masters = parse(try await queryClusterNodes(endpoint))
+        guard !masters.isEmpty else {
             throw LoadError("\(endpoint) reports no slot assignments; check that it is part of a Redis cluster")
         }
-        let covered = cluster.flatMap(\.slots).reduce(0) { $0 + $1.count }
+        let covered = masters.flatMap(\.slots).reduce(0) { $0 + $1.count }
         guard covered == Slot.count else {
             throw LoadError("the Redis cluster of \(endpoint) covers \(covered) of \(Slot.count) slots")
         }
-        return cluster
+        return masters
     }
 
     private static func queryClusterNodes(_ endpoint: LoadEndpoint) async throws(LoadError) -> String {
@@ -89,7 +89,7 @@ private final class ClusterNodesHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    private static let longestResponse = 4 << 20
+    private static let maximumResponseBytes = 4 << 20
     private let response: EventLoopPromise<String>
     private var received = ByteBuffer()
 
@@ -104,7 +104,7 @@ private final class ClusterNodesHandler: ChannelInboundHandler {
         var buffer = unwrapInboundIn(data)
         received.writeBuffer(&buffer)
         do throws(LoadProtocolError) {
-            guard received.readableBytes <= ClusterNodesHandler.longestResponse else {
+            guard received.readableBytes <= ClusterNodesHandler.maximumResponseBytes else {
                 throw LoadProtocolError("the response to CLUSTER NODES is too long")
             }
             guard let (reply, length) = try RedisReply.read(received.readableBytesView) else { return }

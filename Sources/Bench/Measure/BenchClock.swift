@@ -7,8 +7,8 @@ package enum BenchClock {
     package static func now() -> UInt64 { Clocks.monotonicNanoseconds() }
 
     /// The CPU time of this thread: user plus system time.
-    package static func threadTime() -> UInt64 { Clocks.threadCPUNanoseconds() }
+    package static func threadCPUTime() -> UInt64 { Clocks.threadCPUNanoseconds() }
 
     /// The CPU time of this process: user plus system time.
-    package static func processTime() -> UInt64 { Clocks.processCPUNanoseconds() }
+    package static func processCPUTime() -> UInt64 { Clocks.processCPUNanoseconds() }
 }

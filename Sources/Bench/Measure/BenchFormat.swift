@@ -1,7 +1,7 @@
 /// Formats numbers for display.
 package enum BenchFormat {
     /// Rounds to three significant digits and separates thousands: 1234567 is "1,230,000".
-    package static func metric(_ value: Double) -> String {
+    package static func number(_ value: Double) -> String {
         guard value.isFinite else { return "n/a" }
         let size = abs(value)
         if size >= 100 {
@@ -26,30 +26,31 @@ package enum BenchFormat {
         return value < 0 && scaled != 0 ? "-" + text : text
     }
 
+    /// Formats an integer with commas between groups of three digits.
     package static func thousands(_ value: Int64) -> String {
-        var rest = String(value.magnitude)[...]
+        var remaining = String(value.magnitude)[...]
         var groups: [Substring] = []
-        while rest.count > 3 {
-            groups.append(rest.suffix(3))
-            rest = rest.dropLast(3)
+        while remaining.count > 3 {
+            groups.append(remaining.suffix(3))
+            remaining = remaining.dropLast(3)
         }
-        return (value < 0 ? "-" : "") + ([rest] + groups.reversed()).joined(separator: ",")
+        return (value < 0 ? "-" : "") + ([remaining] + groups.reversed()).joined(separator: ",")
     }
 
     /// Formats a duration in the largest unit that fits.
     package static func duration(nanoseconds: Double) -> String {
         for (unit, size) in [("s", 1e9), ("ms", 1e6), ("µs", 1e3)] where nanoseconds >= size {
-            return metric(nanoseconds / size) + " " + unit
+            return number(nanoseconds / size) + " " + unit
         }
-        return metric(nanoseconds) + " ns"
+        return number(nanoseconds) + " ns"
     }
 
     package static func bytes(_ bytes: Double) -> String {
         for (unit, size) in [("GiB", 1024.0 * 1024 * 1024), ("MiB", 1024.0 * 1024), ("KiB", 1024.0)]
         where abs(bytes) >= size {
-            return metric(bytes / size) + " " + unit
+            return number(bytes / size) + " " + unit
         }
-        return metric(bytes) + " B"
+        return number(bytes) + " B"
     }
 
     package static func spread(_ spread: BenchSpread, _ format: (Double) -> String) -> String {

@@ -12,5 +12,6 @@ package struct BenchRandom: Sendable {
         return state &* 0x2545_F491_4F6C_DD1D
     }
 
+    /// Returns a random integer in `0..<bound`.
     package mutating func below(_ bound: Int) -> Int { Int(next().multipliedFullWidth(by: UInt64(bound)).high) }
 }

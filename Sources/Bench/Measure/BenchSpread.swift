@@ -5,8 +5,8 @@ package struct BenchSpread: Hashable, Sendable {
     package let highest: Double
 
     /// All fields are zero if there are no values.
-    package init(_ metrics: [Double]) {
-        let sorted = metrics.sorted()
+    package init(_ values: [Double]) {
+        let sorted = values.sorted()
         guard let first = sorted.first, let last = sorted.last else {
             median = 0
             lowest = 0

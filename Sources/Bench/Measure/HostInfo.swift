@@ -7,18 +7,18 @@ package enum HostInfo {
 
     /// The number of bytes that this process has written to any disk; `nil` if the kernel doesn't count writes to
     /// `directory`, as on tmpfs.
-    package static func bytesWritten(below directory: String) -> UInt64? {
+    package static func bytesWritten(ifCountedFor directory: String) -> UInt64? {
         guard fileSystem(of: directory) != "tmpfs", let text = contents("/proc/self/io") else { return nil }
         return field("write_bytes:", in: text)
     }
 
     /// The resident memory of this process in bytes. `own` is private (anonymous) memory, and `mapped` is file-backed
     /// and shared memory.
-    package static func memory() -> (own: Int64, mapped: Int64)? {
-        guard let text = contents("/proc/self/status"), let own = field("RssAnon:", in: text),
+    package static func residentMemory() -> (own: Int64, mapped: Int64)? {
+        guard let text = contents("/proc/self/status"), let anonymous = field("RssAnon:", in: text),
             let files = field("RssFile:", in: text), let shared = field("RssShmem:", in: text)
         else { return nil }
-        return (Int64(own) << 10, Int64(files + shared) << 10)
+        return (Int64(anonymous) << 10, Int64(files + shared) << 10)
     }
 
     /// The private resident memory that this process is using, in bytes. This function first makes the allocator return
@@ -28,7 +28,7 @@ package enum HostInfo {
         if let trim = dlsym(nil, "malloc_trim") {
             _ = unsafeBitCast(trim, to: (@convention(c) (Int) -> Int32).self)(0)
         }
-        return memory()?.own
+        return residentMemory()?.own
     }
 
     /// Describes the machine and the directory's file system, as names and values for the header of a report.

@@ -2,57 +2,58 @@
 /// the values that it holds.
 ///
 /// The layout is that of HDR histograms: exact below 256 ns, an error below 1/128 up to 73 minutes, and a constant size
-/// of 36 KiB. Longer durations are counted in the last bucket, but `longest` stays exact.
+/// of 36 KiB. Longer durations are counted in the last bucket, but `maximum` stays exact.
 package struct LatencyHistogram: Sendable, Hashable {
     /// The base-2 logarithm of the number of buckets for each power of two.
-    private static let precision = 7
-    private static let limit: UInt64 = 1 << 42
+    private static let precisionBits = 7
+    private static let limitNanoseconds: UInt64 = 1 << 42
 
-    private var buckets = [UInt64](repeating: 0, count: LatencyHistogram.index(LatencyHistogram.limit - 1) + 1)
+    private var buckets = [UInt64](
+        repeating: 0, count: LatencyHistogram.index(LatencyHistogram.limitNanoseconds - 1) + 1)
     package private(set) var count: UInt64 = 0
     /// The longest duration in nanoseconds, exact; 0 when nothing was recorded.
-    package private(set) var longest: UInt64 = 0
+    package private(set) var maximum: UInt64 = 0
 
     package init() {}
 
     /// Records that `count` operations took `nanoseconds` each. O(1), no allocation.
     package mutating func record(_ nanoseconds: UInt64, count added: Int = 1) {
-        buckets[LatencyHistogram.index(min(nanoseconds, LatencyHistogram.limit - 1))] += UInt64(added)
+        buckets[LatencyHistogram.index(min(nanoseconds, LatencyHistogram.limitNanoseconds - 1))] += UInt64(added)
         count += UInt64(added)
-        longest = max(longest, nanoseconds)
+        maximum = max(maximum, nanoseconds)
     }
 
     package mutating func add(_ other: LatencyHistogram) {
         for index in buckets.indices { buckets[index] += other.buckets[index] }
         count += other.count
-        longest = max(longest, other.longest)
+        maximum = max(maximum, other.maximum)
     }
 
     /// The `fraction` quantile (0 to 1) of the durations, in nanoseconds. The result is at most 0.8% above the exact
     /// value, and 0 if nothing was recorded.
     package func percentile(_ fraction: Double) -> UInt64 {
         guard count > 0 else { return 0 }
-        let wanted = max(1, UInt64((fraction * Double(count)).rounded(.up)))
-        var seen: UInt64 = 0
-        for (index, number) in buckets.enumerated() where number > 0 {
-            seen += number
-            if seen >= wanted { return min(LatencyHistogram.highest(in: index), longest) }
+        let targetRank = max(1, UInt64((fraction * Double(count)).rounded(.up)))
+        var cumulativeCount: UInt64 = 0
+        for (index, countInBucket) in buckets.enumerated() where countInBucket > 0 {
+            cumulativeCount += countInBucket
+            if cumulativeCount >= targetRank { return min(LatencyHistogram.upperBound(in: index), maximum) }
         }
-        return longest
+        return maximum
     }
 
     /// The index of a value's bucket. Values below 256 have buckets of width 1. Above that, each power of two has its
     /// own 128 buckets.
     private static func index(_ value: UInt64) -> Int {
-        guard value >= 2 << precision else { return Int(value) }
-        let shift = UInt64.bitWidth - 1 - value.leadingZeroBitCount - precision
-        return shift << precision + Int(value >> UInt64(shift))
+        guard value >= 2 << precisionBits else { return Int(value) }
+        let shift = UInt64.bitWidth - 1 - value.leadingZeroBitCount - precisionBits
+        return shift << precisionBits + Int(value >> UInt64(shift))
     }
 
-    private static func highest(in index: Int) -> UInt64 {
-        guard index >= 2 << precision else { return UInt64(index) }
-        let shift = index >> precision - 1
-        let lowest = UInt64(index - shift << precision) << UInt64(shift)
+    private static func upperBound(in index: Int) -> UInt64 {
+        guard index >= 2 << precisionBits else { return UInt64(index) }
+        let shift = index >> precisionBits - 1
+        let lowest = UInt64(index - shift << precisionBits) << UInt64(shift)
         return lowest + (1 << UInt64(shift)) - 1
     }
 }

@@ -7,7 +7,7 @@ public struct Access: Sendable {
     /// The TLS configuration; `nil` uses the system's trusted CAs.
     let tlsSettings: TLSConfiguration?
     /// The CA file from which `tlsSettings` was loaded, if any.
-    private(set) var authority: AuthorityFile?
+    private(set) var caFile: CAFile?
 
     /// Creates settings without a token, for a cluster that has no TLS or whose certificate the system trusts.
     public init() { self.init(tlsSettings: nil, token: nil) }
@@ -15,17 +15,17 @@ public struct Access: Sendable {
     /// Creates settings with a bearer token and, optionally, the cluster's CA.
     /// - Parameters:
     ///   - token: as printed by `kv security`; `nil` for a cluster that requires none.
-    ///   - authority: the path of the cluster's `ca.crt`; `nil` uses the system's trusted CAs. Clients reload the file
+    ///   - caFile: the path of the cluster's `ca.crt`; `nil` uses the system's trusted CAs. Clients reload the file
     ///     when it changes.
     /// - Throws: `StoreError` of the kind `invalid` if the token is malformed, or the file holds no certificate.
-    public init(token: String?, authority: String? = nil) throws(StoreError) {
-        if let token, !Access.isToken(token) {
+    public init(token: String?, authority caFile: String? = nil) throws(StoreError) {
+        if let token, !Access.isValidToken(token) {
             throw StoreError(.invalid, "the token is invalid: it may contain only letters, digits and . _ ~ + / - =")
         }
         do throws(SecurityError) {
-            let file: AuthorityFile? = try authority.map(AuthorityFile.init)
-            self.init(tlsSettings: file?.first, token: token)
-            self.authority = file
+            let file: CAFile? = try caFile.map(CAFile.init)
+            self.init(tlsSettings: file?.initialConfiguration, token: token)
+            self.caFile = file
         } catch {
             throw StoreError(.invalid, error.description)
         }
@@ -40,12 +40,12 @@ public struct Access: Sendable {
     var defaultsToTLS: Bool { token != nil || tlsSettings != nil }
 
     /// Whether the token is safe from eavesdropping in transit to this address.
-    package func mayBeSent(to address: ServerAddress) -> Bool {
-        token == nil || address.isEncrypted || address.isLocal
+    package func canSendTokenSafely(to address: ServerAddress) -> Bool {
+        token == nil || address.isEncrypted || address.isLoopback
     }
 
     /// Whether the text has the syntax of a bearer token (RFC 6750, section 2.1).
-    static func isToken(_ text: String) -> Bool {
+    static func isValidToken(_ text: String) -> Bool {
         let characters = text.utf8.reversed().drop { $0 == UInt8(ascii: "=") }
         return !characters.isEmpty
             && characters.allSatisfy { byte in

@@ -7,7 +7,7 @@ package enum Arguments {
     /// The maximum TTL in seconds: 100 years.
     private static let maximumTTLSeconds = 3_153_600_000.0
 
-    package static func key(_ text: String) throws(StoreError) -> Key {
+    package static func validatedKey(_ text: String) throws(StoreError) -> Key {
         do {
             return try Key(text)
         } catch {
@@ -15,14 +15,14 @@ package enum Arguments {
         }
     }
 
-    package static func value(_ bytes: [UInt8]) throws(StoreError) -> [UInt8] {
+    package static func validatedValue(_ bytes: [UInt8]) throws(StoreError) -> [UInt8] {
         guard bytes.count <= maximumValueBytes else {
             throw StoreError(.invalid, "the value exceeds the maximum size of 64 MiB", code: "value_too_large")
         }
         return bytes
     }
 
-    package static func seconds(_ ttl: Duration) throws(StoreError) -> Double {
+    package static func ttlSeconds(_ ttl: Duration) throws(StoreError) -> Double {
         let seconds = ttl / .milliseconds(1) / 1_000
         guard seconds > 0, seconds <= maximumTTLSeconds else {
             throw StoreError(.invalid, "the TTL must be greater than 0 and at most 100 years")
@@ -31,7 +31,7 @@ package enum Arguments {
     }
 
     /// Validates a watch's heartbeat interval, and returns it in seconds.
-    package static func heartbeat(_ interval: Duration) throws(StoreError) -> Int {
+    package static func heartbeatSeconds(_ interval: Duration) throws(StoreError) -> Int {
         guard interval >= .seconds(1), interval <= .seconds(60), interval.components.attoseconds == 0 else {
             throw StoreError(.invalid, "the heartbeat must be a whole number of seconds from 1 to 60")
         }

@@ -6,36 +6,36 @@ internal import KVProtocols
 struct BatchItem: BatchPart {
     let document: BatchDocument.Operation
     /// The operation as JSON. Empty in a transaction, which is encoded as a whole.
-    private let bytes: [UInt8]
+    private let json: [UInt8]
 
     var key: String { document.key }
     var isWrite: Bool { document.op != "get" }
-    var length: Int { bytes.count }
+    var byteCount: Int { json.count }
 
     init(_ operation: BatchOperation, inTransaction: Bool = false) throws(StoreError) {
-        _ = try Arguments.key(operation.key)
+        _ = try Arguments.validatedKey(operation.key)
         var document = BatchDocument.Operation(op: "get", key: operation.key)
         switch operation.action {
         case .get: break
         case .delete: document.op = "delete"
         case .put(let value, let ttl):
             document.op = "put"
-            document.value = Data(try Arguments.value(value)).base64EncodedString()
+            document.value = Data(try Arguments.validatedValue(value)).base64EncodedString()
             document.encoding = "base64"
             if operation.keepsTTL { document.keepTTL = true }
-            if let ttl { document.ttl = try Arguments.seconds(ttl) }
+            if let ttl { document.ttl = try Arguments.ttlSeconds(ttl) }
         case .increment(let amount, let ttl):
             document.op = "increment"
             document.by = amount
-            if let ttl { document.ttl = try Arguments.seconds(ttl) }
+            if let ttl { document.ttl = try Arguments.ttlSeconds(ttl) }
         }
         self.document = document
-        if inTransaction { bytes = [] } else { bytes = try Request.json(document) }
+        if inTransaction { json = [] } else { json = try Request.json(document) }
     }
 
     static func body(of items: [BatchItem]) -> [UInt8] {
         var body = Array(#"{"operations":["#.utf8)
-        body += items.map(\.bytes).joined(separator: [UInt8(ascii: ",")])
+        body += items.map(\.json).joined(separator: [UInt8(ascii: ",")])
         return body + Array("]}".utf8)
     }
 
@@ -58,7 +58,7 @@ struct BatchItem: BatchPart {
         default:
             let problem = ProblemDocument(result)
             guard let error = Reply.failure(problem, isWrite: isWrite, version: nil) else { return nil }
-            return error.code == Reply.absent ? BatchResult() : BatchResult(error: error)
+            return error.code == Reply.notFoundCode ? BatchResult() : BatchResult(error: error)
         }
     }
 }

@@ -3,13 +3,13 @@ package protocol BatchPart: Sendable {
     var key: String { get }
     var isWrite: Bool { get }
     /// The operation's size in a request, in bytes.
-    var length: Int { get }
+    var byteCount: Int { get }
 }
 
 /// Divides a batch into requests, and retries the operations that were not applied.
 package struct BatchRunner<Item: BatchPart> {
     /// Sends one request, and returns a result for each item.
-    package typealias Sender = ([Item], inout Attempts) async throws(StoreError) -> [BatchResult]
+    package typealias Sender = ([Item], inout RetryBudget) async throws(StoreError) -> [BatchResult]
 
     /// The size limits of one request. Nodes accept requests of at least 3 MiB by default.
     private let limits = (operations: 1_000, bytes: 2 << 20)
@@ -26,33 +26,35 @@ package struct BatchRunner<Item: BatchPart> {
     package func run(_ items: [Item]) async -> [BatchResult] {
         var results: [BatchResult] = []
         while results.count < items.count {
-            results += await complete(part(of: items[results.count...]))
+            results += await runWithRetries(itemsForNextRequest(of: items[results.count...]))
         }
         return results
     }
 
     /// The leading items that fit into one request, and always at least one item.
-    private func part(of items: ArraySlice<Item>) -> [Item] {
+    private func itemsForNextRequest(of items: ArraySlice<Item>) -> [Item] {
         var size = 0
         let part = items.prefix(limits.operations).prefix { item in
-            size += item.length
+            size += item.byteCount
             return size <= limits.bytes
         }
         return Array(part.isEmpty ? items.prefix(1) : part)
     }
 
     /// Runs the items, and retries those that were not applied while there is time.
-    private func complete(_ items: [Item]) async -> [BatchResult] {
+    private func runWithRetries(_ items: [Item]) async -> [BatchResult] {
         var results = [BatchResult](repeating: BatchResult(), count: items.count)
         var pending = Array(items.indices)
-        var attempts = Attempts(within: timeout)
+        var attempts = RetryBudget(within: timeout)
         while !pending.isEmpty {
             let sent = pending.map { items[$0] }
-            let found: [BatchResult]
-            do { found = try await send(sent, &attempts) } catch { found = sent.map { Self.failed($0, error) } }
-            for (index, result) in zip(pending, found) { results[index] = result }
+            let received: [BatchResult]
+            do { received = try await send(sent, &attempts) } catch {
+                received = sent.map { Self.failureResult($0, error) }
+            }
+            for (index, result) in zip(pending, received) { results[index] = result }
             pending = Self.retryableIndices(pending, items, results)
-            if found.contains(where: { $0.error?.code == Reply.batchFullCode }) {
+            if received.contains(where: { $0.error?.code == Reply.batchFullCode }) {
                 // The response reached its size limit, which counts as progress. The next request sends the remaining
                 // operations.
                 attempts.restartTimeout()
@@ -68,20 +70,20 @@ package struct BatchRunner<Item: BatchPart> {
     /// - Parameter tried: indices of `items`, in order.
     private static func retryableIndices(_ tried: [Int], _ items: [Item], _ results: [BatchResult]) -> [Int] {
         var retries: [Int] = []
-        var settled: Set<[UInt8]> = []
+        var keysWithFinalResult: Set<[UInt8]> = []
         for index in tried.reversed() {
             let key = Array(items[index].key.utf8)
-            if results[index].error?.isRetryable == true, !settled.contains(key) {
+            if results[index].error?.isRetryable == true, !keysWithFinalResult.contains(key) {
                 retries.append(index)
             } else {
-                settled.insert(key)
+                keysWithFinalResult.insert(key)
             }
         }
         return retries.reversed()
     }
 
     /// The result of an operation whose whole request failed.
-    private static func failed(_ item: Item, _ error: StoreError) -> BatchResult {
+    private static func failureResult(_ item: Item, _ error: StoreError) -> BatchResult {
         var error = error
         if !item.isWrite {
             if [.notApplied, .outcomeUnknown].contains(error.kind) { error.kind = .unavailable }

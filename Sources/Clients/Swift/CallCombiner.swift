@@ -20,21 +20,22 @@ final class CallCombiner: Sendable {
     }
 
     private enum Admission {
-        case alone(Slot?)
+        case sendIndividually(Slot?)
         case queued
         /// The check of whether the server supports streamed batches has not finished.
-        case undecided
+        case checkingSupport
     }
 
-    private struct Lane {
+    private struct DestinationState {
         var queue: CallQueue<CombinedCall> = CallQueue()
         var headers: [(String, String)] = []
         /// Whether an empty batch has shown that the server, and any proxy in front of it, supports streamed batches.
-        var isSupported: Bool = false
+        var supportsStreamedBatches: Bool = false
         /// Whether the empty batch that checks for support is in flight.
-        var isChecking: Bool = false
+        var isCheckingSupport: Bool = false
         /// Until this time, calls are sent individually.
-        var pausedUntil: ContinuousClock.Instant?
+        var batchingPausedUntil: ContinuousClock.Instant?
+        /// Whether a timer is scheduled to send the queued calls.
         var hasTimer: Bool = false
     }
 
@@ -45,13 +46,13 @@ final class CallCombiner: Sendable {
     private static let failureBackoff: Duration = .seconds(1)
 
     private let transport: Transport
-    private let lanes: Mutex<[Destination: Lane]> = Mutex([:])
-    private let checks = ProbeWaiters()
+    private let destinations: Mutex<[Destination: DestinationState]> = Mutex([:])
+    private let supportCheckWaiters = ProbeWaiters()
 
     init(_ transport: Transport) { self.transport = transport }
 
-    /// Sends the call in a batch and returns its outcome, or returns `.alone` if the caller must send a separate
-    /// request.
+    /// Sends the call in a batch and returns its outcome, or returns `.sendIndividually` if the caller must send a
+    /// separate request.
     /// - Parameters:
     ///   - supportCheckTimeout: how long the call may wait to learn whether the server supports streamed batches.
     ///   - makeCall: creates the call, or returns `nil` if the call cannot be combined.
@@ -60,42 +61,42 @@ final class CallCombiner: Sendable {
         _ makeCall: () throws(StoreError) -> CombinedCall?
     ) async throws(StoreError) -> CombinedCall.Delivery {
         var admission: Admission = admit(to: destination, headers: headers)
-        if case .undecided = admission {
-            await awaitSupportCheck(of: destination, limit: supportCheckTimeout)
+        if case .checkingSupport = admission {
+            await awaitSupportCheck(of: destination, timeout: supportCheckTimeout)
             admission = admit(to: destination, headers: headers)
         }
         switch admission {
-        case .alone(let slot): return .alone(slot)
-        case .undecided: return .alone(nil)
+        case .sendIndividually(let slot): return .sendIndividually(slot)
+        case .checkingSupport: return .sendIndividually(nil)
         case .queued: break
         }
-        guard let call = try makeCall() else { return .alone(nil) }
+        guard let call = try makeCall() else { return .sendIndividually(nil) }
         return await call.wait {
-            advance(destination) { lane in
-                lane.headers = headers
-                lane.queue.add(call, bytes: call.json.count)
+            updateAndSend(destination) { state in
+                state.headers = headers
+                state.queue.add(call, bytes: call.json.count)
             }
         }
     }
 
-    func release(_ slot: Slot) { advance(slot.destination) { $0.queue.finish(slot.id) } }
+    func release(_ slot: Slot) { updateAndSend(slot.destination) { $0.queue.finish(slot.id) } }
 
     /// Decides whether a call is sent individually or queued. The first call that could be queued starts the check for
     /// whether the server supports streamed batches.
     private func admit(to destination: Destination, headers: [(String, String)]) -> Admission {
         let now: ContinuousClock.Instant = .now
-        let (admission, startsCheck): (Admission, Bool) = lanes.locked { lanes in
-            func admit(to lane: inout Lane) -> (Admission, Bool) {
-                if lane.isChecking { return (.undecided, false) }
-                if let until = lane.pausedUntil, now < until { return (.alone(nil), false) }
-                if let id = lane.queue.startAlone(at: now) {
-                    return (.alone(Slot(destination: destination, id: id)), false)
+        let (admission, startsCheck): (Admission, Bool) = destinations.locked { destinations in
+            func admit(to state: inout DestinationState) -> (Admission, Bool) {
+                if state.isCheckingSupport { return (.checkingSupport, false) }
+                if let until = state.batchingPausedUntil, now < until { return (.sendIndividually(nil), false) }
+                if let id = state.queue.startSingleCallRequest(at: now) {
+                    return (.sendIndividually(Slot(destination: destination, id: id)), false)
                 }
-                guard !lane.isSupported else { return (.queued, false) }
-                lane.isChecking = true
-                return (.undecided, true)
+                guard !state.supportsStreamedBatches else { return (.queued, false) }
+                state.isCheckingSupport = true
+                return (.checkingSupport, true)
             }
-            return admit(to: &lanes[destination, default: Lane()])
+            return admit(to: &destinations[destination, default: DestinationState()])
         }
         if startsCheck { send([], to: destination, headers: headers, in: nil) }
         return admission
@@ -103,39 +104,42 @@ final class CallCombiner: Sendable {
 
     /// Waits for the check of whether the server supports streamed batches, so that a client's first burst does not
     /// open a connection for each call.
-    private func awaitSupportCheck(of destination: Destination, limit: Duration) async {
-        let deadline: ContinuousClock.Instant = .now + limit
+    private func awaitSupportCheck(of destination: Destination, timeout: Duration) async {
+        let deadline: ContinuousClock.Instant = .now + timeout
         while !Task.isCancelled, ContinuousClock.now < deadline {
-            let seen: UInt64 = checks.finished
-            guard lanes.locked({ $0[destination]?.isChecking == true }) else { return }
-            await checks.wait(after: seen, limit: .milliseconds(50))
+            let finishedCheckCount: UInt64 = supportCheckWaiters.finishedCount
+            guard destinations.locked({ $0[destination]?.isCheckingSupport == true }) else { return }
+            await supportCheckWaiters.wait(after: finishedCheckCount, timeout: .milliseconds(50))
         }
     }
 
     /// Applies `change` to the destination's state, and then sends the queued calls that need not wait any longer.
-    private func advance(_ destination: Destination, _ change: (inout Lane) -> Void) {
+    private func updateAndSend(_ destination: Destination, _ change: (inout DestinationState) -> Void) {
         let now: ContinuousClock.Instant = .now
-        let (request, headers, timer) = lanes.locked { lanes in
-            func step(_ lane: inout Lane) -> ((id: UInt64, calls: [CombinedCall])?, [(String, String)], Duration?) {
-                change(&lane)
-                let request = lane.queue.takeRequest(at: now)
-                let timer: Duration? = lane.hasTimer ? nil : lane.queue.dueAt.map { $0 - now }
-                if timer != nil { lane.hasTimer = true }
-                return (request, lane.headers, timer)
+        let (request, headers, timer) = destinations.locked { destinations in
+            func step(_ state: inout DestinationState) -> (
+                (id: UInt64, calls: [CombinedCall])?, [(String, String)], Duration?
+            ) {
+                change(&state)
+                let request = state.queue.takeRequest(at: now)
+                let timer: Duration? = state.hasTimer ? nil : state.queue.sendDeadline.map { $0 - now }
+                if timer != nil { state.hasTimer = true }
+                return (request, state.headers, timer)
             }
-            return step(&lanes[destination, default: Lane()])
+            return step(&destinations[destination, default: DestinationState()])
         }
         if let timer {
             HTTPClient.defaultEventLoopGroup.any().scheduleTask(in: TimeAmount(timer)) { [weak self] in
-                self?.advance(destination) { $0.hasTimer = false }
+                self?.updateAndSend(destination) { $0.hasTimer = false }
             }
         }
         guard let request else { return }
         let slot = Slot(destination: destination, id: request.id)
         if request.calls.count == 1 {
-            if !request.calls[0].deliver(.alone(slot)) { release(slot) }
+            if !request.calls[0].deliver(.sendIndividually(slot)) { release(slot) }
         } else {
-            let requests: [[CombinedCall]] = CombinedCall.requests(for: request.calls.filter { $0.markSent() }, at: now)
+            let requests: [[CombinedCall]] = CombinedCall.groupIntoRequests(
+                for: request.calls.filter { $0.markSent() }, at: now)
             for calls in requests { send(calls, to: destination, headers: headers, in: slot) }
             if requests.isEmpty { release(slot) }
         }
@@ -145,17 +149,19 @@ final class CallCombiner: Sendable {
     {
         Task {
             let batch = StreamedBatch(calls, to: destination.address)
-            let verdict: StreamedBatch.Verdict = await batch.send(over: transport, headers: headers)
-            advance(destination) { lane in
-                if let slot { lane.queue.finish(slot.id) } else { lane.isChecking = false }
+            let verdict: StreamedBatch.Assessment = await batch.send(over: transport, headers: headers)
+            updateAndSend(destination) { state in
+                if let slot { state.queue.finish(slot.id) } else { state.isCheckingSupport = false }
                 switch verdict {
-                case .worked where slot == nil: (lane.isSupported, lane.pausedUntil) = (true, nil)
-                case .worked: break
-                case .notWorthwhile: lane.pausedUntil = .now + Self.failureBackoff
-                case .unsupported: (lane.isSupported, lane.pausedUntil) = (false, .now + Self.unsupportedBackoff)
+                case .worthwhile where slot == nil:
+                    (state.supportsStreamedBatches, state.batchingPausedUntil) = (true, nil)
+                case .worthwhile: break
+                case .notWorthwhile: state.batchingPausedUntil = .now + Self.failureBackoff
+                case .unsupported:
+                    (state.supportsStreamedBatches, state.batchingPausedUntil) = (false, .now + Self.unsupportedBackoff)
                 }
             }
-            if slot == nil { checks.wakeAll() }
+            if slot == nil { supportCheckWaiters.wakeAll() }
         }
     }
 }

@@ -17,29 +17,29 @@ struct CallQueue<Call: Sendable>: Sendable {
 
     private var inFlight: [(id: UInt64, since: Instant)] = []
     private var lastID: UInt64 = 0
-    private var waiting: [Call] = []
+    private var waitingCalls: [Call] = []
     private var waitingBytes: Int = 0
 
     /// The time by which the waiting calls must be sent with `takeRequest`; `nil` if no call is waiting.
-    var dueAt: Instant? { waiting.isEmpty ? nil : inFlight.first.map { $0.since + Self.maximumQueueDelay } }
+    var sendDeadline: Instant? { waitingCalls.isEmpty ? nil : inFlight.first.map { $0.since + Self.maximumQueueDelay } }
 
     /// Starts a request for a single call, and returns the request's ID. Returns `nil` if the call should be queued
     /// instead.
-    mutating func startAlone(at now: Instant) -> UInt64? {
-        waiting.isEmpty && hasCapacity(at: now) ? start(at: now) : nil
+    mutating func startSingleCallRequest(at now: Instant) -> UInt64? {
+        waitingCalls.isEmpty && hasCapacity(at: now) ? start(at: now) : nil
     }
 
     mutating func add(_ call: Call, bytes: Int) {
-        waiting.append(call)
+        waitingCalls.append(call)
         waitingBytes += bytes
     }
 
-    /// Removes and returns the calls to send now. Call this after each change, and at `dueAt`.
+    /// Removes and returns the calls to send now. Call this after each change, and at `sendDeadline`.
     mutating func takeRequest(at now: Instant) -> (id: UInt64, calls: [Call])? {
-        let isFull: Bool = waiting.count >= Self.maximumCalls || waitingBytes >= Self.targetBytes
-        guard !waiting.isEmpty, hasCapacity(at: now) || isFull else { return nil }
+        let isFull: Bool = waitingCalls.count >= Self.maximumCalls || waitingBytes >= Self.targetBytes
+        guard !waitingCalls.isEmpty, hasCapacity(at: now) || isFull else { return nil }
         waitingBytes = 0
-        return (start(at: now), exchange(&waiting, with: []))
+        return (start(at: now), exchange(&waitingCalls, with: []))
     }
 
     mutating func finish(_ id: UInt64) { inFlight.removeAll { $0.id == id } }

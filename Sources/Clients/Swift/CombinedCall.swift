@@ -8,7 +8,7 @@ final class CombinedCall: Sendable {
     enum Delivery: Sendable {
         /// The call was not sent. The caller must send it in a separate request, and then release the slot, if there is
         /// one.
-        case alone(CallCombiner.Slot?)
+        case sendIndividually(CallCombiner.Slot?)
         /// The call's result from the batch.
         /// - Parameter leader: the name of the node that leads the key's partition, if the result includes it.
         case result(BatchResult, leader: String?)
@@ -22,7 +22,7 @@ final class CombinedCall: Sendable {
     }
 
     /// The maximum length of an operation in bytes of JSON. Longer operations gain little from sharing a request.
-    private static let maximumLength: Int = 16 << 10
+    private static let maximumJSONBytes: Int = 16 << 10
 
     let operation: BatchOperation
     let json: [UInt8]
@@ -32,7 +32,7 @@ final class CombinedCall: Sendable {
 
     var isWrite: Bool { operation.action != .get }
 
-    /// Encodes the operation. Fails if its JSON would exceed `maximumLength`.
+    /// Encodes the operation. Fails if its JSON would exceed `maximumJSONBytes`.
     init?(_ operation: BatchOperation, deadlines: (server: ContinuousClock.Instant, client: ContinuousClock.Instant))
         throws(StoreError)
     {
@@ -46,7 +46,7 @@ final class CombinedCall: Sendable {
         case .get: json.string("get")
         case .delete: json.string("delete")
         case .put(let value, let lifetime):
-            guard value.count <= Self.maximumLength else { return nil }
+            guard value.count <= Self.maximumJSONBytes else { return nil }
             json.string("put")
             json.value(value)
             ttl = lifetime
@@ -58,10 +58,10 @@ final class CombinedCall: Sendable {
         }
         if let ttl {
             json.name("ttl")
-            json.raw(Array(String(try Arguments.seconds(ttl)).utf8))
+            json.raw(Array(String(try Arguments.ttlSeconds(ttl)).utf8))
         }
         json.endObject()
-        guard json.count <= Self.maximumLength else { return nil }
+        guard json.count <= Self.maximumJSONBytes else { return nil }
         self.operation = operation
         self.json = json.finishBytes()
         self.deadlines = deadlines
@@ -69,7 +69,7 @@ final class CombinedCall: Sendable {
 
     /// Groups calls into requests. A request uses the earliest deadlines of its calls, and the grouping ensures that
     /// this shortens no call's remaining time by more than 5%.
-    static func requests(for calls: [CombinedCall], at now: ContinuousClock.Instant) -> [[CombinedCall]] {
+    static func groupIntoRequests(for calls: [CombinedCall], at now: ContinuousClock.Instant) -> [[CombinedCall]] {
         var requests: [[CombinedCall]] = []
         for call in calls {
             if let index = requests.firstIndex(where: { call.hasDeadlines(near: $0[0], at: now) }) {

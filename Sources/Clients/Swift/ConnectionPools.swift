@@ -8,8 +8,8 @@ internal import Synchronization
 /// The HTTP clients of one `Transport`, which own its connections. They shut down when the transport is released.
 final class ConnectionPools: Sendable {
     private struct Key: Hashable {
-        /// The index of the client's event loop in `NameLoops`; `nil` for servers that are reached by IP address.
-        let loop: Int?
+        /// The index of the client's event loop in `DNSEventLoops`; `nil` for servers that are reached by IP address.
+        let loopIndex: Int?
         /// An event stream's heartbeat interval, from 1 to 60; `nil` for ordinary requests. Each interval needs a
         /// separate client, because it determines the read timeout, which applies to a whole client.
         let heartbeatSeconds: Int?
@@ -19,18 +19,18 @@ final class ConnectionPools: Sendable {
     /// the request that started it has given up, and the next request gets the connection.
     private static let connectTimeout: TimeAmount = .seconds(10)
     /// The maximum number of connections to one server. Additional concurrent requests wait for a free one.
-    private static let connections: Int = 64
+    private static let maximumConnectionsPerServer: Int = 64
     /// The maximum number of event streams to one server. It equals the number of TCP ports, so that the server's limit
     /// applies first and the caller receives a rejection with a reason.
-    private static let streams: Int = 65_535
+    private static let maximumStreamsPerServer: Int = 65_535
 
     private let tlsSettings: TLSConfiguration?
-    private let traces: Bool
+    private let isTracingEnabled: Bool
     private let clients = Mutex<[Key: HTTPClient]>([:])
 
-    init(tlsSettings: TLSConfiguration?, traces: Bool) {
+    init(tlsSettings: TLSConfiguration?, isTracingEnabled: Bool) {
         self.tlsSettings = tlsSettings
-        self.traces = traces
+        self.isTracingEnabled = isTracingEnabled
     }
 
     deinit {
@@ -43,16 +43,17 @@ final class ConnectionPools: Sendable {
     /// - Parameter heartbeatSeconds: a stream's heartbeat interval. The stream times out after two intervals plus 8 s
     ///   without data.
     func client(for address: ServerAddress, heartbeatSeconds: Int? = nil) -> HTTPClient {
-        let key = Key(loop: address.hostName.map(NameLoops.index), heartbeatSeconds: heartbeatSeconds)
+        let key = Key(loopIndex: address.hostName.map(DNSEventLoops.index), heartbeatSeconds: heartbeatSeconds)
         return clients.locked { clients in
             if let client = clients[key] { return client }
             let shared: any EventLoopGroup = HTTPClient.defaultEventLoopGroup
             let group: any EventLoopGroup =
-                key.loop.map(NameLoops.loop) ?? (heartbeatSeconds == nil ? shared.next() : shared)
+                key.loopIndex.map(DNSEventLoops.loop) ?? (heartbeatSeconds == nil ? shared.next() : shared)
             let client: HTTPClient = ConnectionSettings(
                 connectTimeout: Self.connectTimeout, readTimeout: heartbeatSeconds.map { .seconds(Int64(2 * $0 + 8)) },
-                connectionsPerHost: heartbeatSeconds == nil ? Self.connections : Self.streams
-            ).makeClient(on: group, tls: tlsSettings, traces: traces)
+                connectionsPerHost: heartbeatSeconds == nil
+                    ? Self.maximumConnectionsPerServer : Self.maximumStreamsPerServer
+            ).makeClient(on: group, tls: tlsSettings, isTracingEnabled: isTracingEnabled)
             clients[key] = client
             return client
         }
@@ -63,7 +64,7 @@ final class ConnectionPools: Sendable {
 ///
 /// SwiftNIO resolves one name at a time on each loop. On the application's loops, a slow DNS lookup would therefore
 /// delay the connections to other servers, and the application's own lookups.
-private enum NameLoops {
+private enum DNSEventLoops {
     private static let maximumLoops: Int = 16
     private static let maximumNames: Int = 4_096
 

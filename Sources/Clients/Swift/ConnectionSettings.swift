@@ -31,7 +31,9 @@ package struct ConnectionSettings: Sendable {
     }
 
     /// Creates a client, which the caller must shut down.
-    package func makeClient(on group: any EventLoopGroup, tls: TLSConfiguration?, traces: Bool = true) -> HTTPClient {
+    package func makeClient(on group: any EventLoopGroup, tls: TLSConfiguration?, isTracingEnabled: Bool = true)
+        -> HTTPClient
+    {
         // Our servers never redirect, so a redirect would take the request and its token somewhere else.
         var configuration = HTTPClient.Configuration(
             tlsConfiguration: tls, redirectConfiguration: .disallow, timeout: timeout,
@@ -40,7 +42,7 @@ package struct ConnectionSettings: Sendable {
         // Report `ECONNREFUSED` immediately, so that the caller can fail over.
         configuration.connectionPool.retryConnectionEstablishment = false
         configuration.httpVersion = .http1Only
-        if !traces { configuration.tracing.tracer = nil }
+        if !isTracingEnabled { configuration.tracing.tracer = nil }
         let milliseconds: Int? = deliveryTimeout.map { Int($0.nanoseconds / 1_000_000) }
         // Despite its name, this hook is the library's only way to configure a socket.
         configuration.http1_1ConnectionDebugInitializer = { channel in

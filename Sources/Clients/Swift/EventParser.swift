@@ -14,43 +14,43 @@ package struct EventParser {
     }
 
     /// The maximum message length in bytes, which fits a 64 MiB value in base64.
-    package static let maximumLength = 100 << 20
+    package static let maximumLineBytes = 100 << 20
 
     private var line: [UInt8] = []
     private var event = Event()
-    private var id: String?
+    private var lastEventID: String?
 
-    /// Returns the events that these bytes complete, or `nil` if a line exceeds `maximumLength`.
-    package mutating func take(_ bytes: some Sequence<UInt8>) -> [Event]? {
+    /// Returns the events that these bytes complete, or `nil` if a line exceeds `maximumLineBytes`.
+    package mutating func parse(_ bytes: some Sequence<UInt8>) -> [Event]? {
         var events: [Event] = []
         for byte in bytes {
             guard byte == UInt8(ascii: "\n") else {
-                guard line.count < EventParser.maximumLength else { return nil }
+                guard line.count < EventParser.maximumLineBytes else { return nil }
                 line.append(byte)
                 continue
             }
             if line.isEmpty {
                 if !event.name.isEmpty {
-                    event.id = id
+                    event.id = lastEventID
                     events.append(event)
                 }
                 event = Event()
             } else {
-                takeLine()
+                parseLine()
             }
             line.removeAll(keepingCapacity: true)
         }
         return events
     }
 
-    private mutating func takeLine() {
+    private mutating func parseLine() {
         guard let colon = line.firstIndex(of: UInt8(ascii: ":")), colon > 0 else { return }
         var value = line[(colon + 1)...]
         if value.first == UInt8(ascii: " ") { value = value.dropFirst() }
         switch String(decoding: line[..<colon], as: UTF8.self) {
         case "event": event.name = String(decoding: value, as: UTF8.self)
         case "data": event.data = Array(value)
-        case "id": id = String(decoding: value, as: UTF8.self)
+        case "id": lastEventID = String(decoding: value, as: UTF8.self)
         default: break
         }
     }

@@ -19,10 +19,10 @@ package struct EventStream: AsyncSequence, AsyncIteratorProtocol {
         do {
             while events.isEmpty {
                 guard let part = try await body.next() else { return nil }
-                guard let found = parser.take(part.readableBytesView) else {
-                    throw NIOTooManyBytesError(maxBytes: EventParser.maximumLength)
+                guard let parsed = parser.parse(part.readableBytesView) else {
+                    throw NIOTooManyBytesError(maxBytes: EventParser.maximumLineBytes)
                 }
-                events = found[...]
+                events = parsed[...]
             }
         } catch {
             throw TransportFailure(error)

@@ -10,17 +10,19 @@ extension HTTPConnection {
         return await BatchRunner(timeout: timeout, send: send).run(items)
     }
 
-    private func send(_ items: [BatchItem], _ attempts: inout Attempts) async throws(StoreError) -> [BatchResult] {
+    private func send(_ items: [BatchItem], _ attempts: inout RetryBudget) async throws(StoreError) -> [BatchResult] {
         let request = Request(
-            .post, "/batch", headers: [("content-type", Reply.jsonType)], body: BatchItem.body(of: items),
+            .post, "/batch", headers: [("content-type", Reply.jsonMediaType)], body: BatchItem.body(of: items),
             isWrite: items.contains { $0.isWrite })
         return try await call(request, &attempts) { reply throws(StoreError) in
             let documents = try reply.document(BatchResultsDocument.self).results
             let results = zip(items, documents).compactMap { item, document in item.result(document) }
             guard results.count == items.count, documents.count == items.count else {
-                throw reply.foreignResponseError()
+                throw reply.notThisStoreError()
             }
-            if let error = results.compactMap(\.error).first(where: \.isRetryable) { report(error, at: reply.address) }
+            if let error = results.compactMap(\.error).first(where: \.isRetryable) {
+                recordServerFailure(error, at: reply.address)
+            }
             return results
         }
     }
@@ -37,15 +39,15 @@ extension HTTPConnection {
             comparisons: tests, then: branches.then.map(\.document), otherwise: branches.otherwise.map(\.document))
         let key = comparisons.first?.key ?? then.first?.key ?? otherwise.first?.key
         let request = Request(
-            .post, "/txn", key: try key.map { key throws(StoreError) in try Arguments.key(key) },
-            headers: [("content-type", Reply.jsonType)], body: try Request.json(document),
+            .post, "/txn", key: try key.map { key throws(StoreError) in try Arguments.validatedKey(key) },
+            headers: [("content-type", Reply.jsonMediaType)], body: try Request.json(document),
             isWrite: (branches.then + branches.otherwise).contains { $0.isWrite })
         return try await call(request) { reply throws(StoreError) in
             let response = try reply.document(TransactionResultDocument.self)
             let items = response.committed ? branches.then : branches.otherwise
             let results = zip(items, response.results).compactMap { item, document in item.result(document) }
             guard results.count == items.count, response.results.count == items.count else {
-                throw reply.foreignResponseError()
+                throw reply.notThisStoreError()
             }
             return TransactionResult(isCommitted: response.committed, results: results)
         }
@@ -54,7 +56,7 @@ extension HTTPConnection {
 
 extension TransactionDocument.Comparison {
     fileprivate init(_ comparison: Comparison) throws(StoreError) {
-        _ = try Arguments.key(comparison.key)
+        _ = try Arguments.validatedKey(comparison.key)
         self.init(key: comparison.key)
         switch comparison.expectation {
         case .exists: exists = true

@@ -4,12 +4,12 @@ internal import KVProtocols
 /// Single-key requests.
 extension HTTPConnection {
     func get(_ key: String) async throws(StoreError) -> Entry? {
-        let parsedKey = try Arguments.key(key)
-        var request = Request(.get, Request.path(key), key: parsedKey, headers: [("accept", Reply.rawType)])
-        request.operation = .get(key)
+        let parsedKey = try Arguments.validatedKey(key)
+        var request = Request(.get, Request.path(key), key: parsedKey, headers: [("accept", Reply.rawMediaType)])
+        request.batchOperation = .get(key)
         return try await call(request, combined: { .some($0.entry) }) { reply throws(StoreError) in
-            try reply.unlessAbsent { () throws(StoreError) in
-                try reply.expect(200, type: Reply.rawType)
+            try reply.nilIfNotFound { () throws(StoreError) in
+                try reply.expect(200, type: Reply.rawMediaType)
                 return Entry(
                     key: key, value: reply.response.body, version: try reply.version(), expiresAt: try reply.expiry())
             }
@@ -20,73 +20,75 @@ extension HTTPConnection {
         _ key: String, _ value: [UInt8], _ lifetime: Lifetime, _ condition: StoreClient.Condition
     ) async throws(StoreError) -> Version {
         var request = Request(
-            .put, Request.path(key), key: try Arguments.key(key),
-            headers: [("content-type", Reply.rawType)] + condition.headers, body: try Arguments.value(value),
+            .put, Request.path(key), key: try Arguments.validatedKey(key),
+            headers: [("content-type", Reply.rawMediaType)] + condition.headers,
+            body: try Arguments.validatedValue(value),
             isWrite: true)
         switch lifetime {
-        case .unlimited: request.operation = .put(key, value)
+        case .unlimited: request.batchOperation = .put(key, value)
         case .ttl(let ttl):
-            request.query = [("ttl", String(try Arguments.seconds(ttl)))]
-            request.operation = .put(key, value, ttl: ttl)
-        case .kept:
+            request.query = [("ttl", String(try Arguments.ttlSeconds(ttl)))]
+            request.batchOperation = .put(key, value, ttl: ttl)
+        case .keepExisting:
             // Earlier releases accept `keep_ttl` only in a JSON body.
-            request.headers = [("content-type", Reply.jsonType)] + condition.headers
+            request.headers = [("content-type", Reply.jsonMediaType)] + condition.headers
             let text = Data(value).base64EncodedString()
             request.body = Array(#"{"keep_ttl":true,"encoding":"base64","value":"\#(text)"}"#.utf8)
         case .until(let time): request.query = [("expires_at", String(time))]
         }
-        if condition != .always { request.operation = nil }
-        return try await call(request, combined: \.version) { reply throws(StoreError) in try reply.written(key).version
+        if condition != .always { request.batchOperation = nil }
+        return try await call(request, combined: \.version) { reply throws(StoreError) in
+            try reply.writeResult(key).version
         }
     }
 
     func delete(_ key: String, _ condition: StoreClient.Condition) async throws(StoreError) {
-        let parsedKey = try Arguments.key(key)
+        let parsedKey = try Arguments.validatedKey(key)
         var request = Request(.delete, Request.path(key), key: parsedKey, headers: condition.headers, isWrite: true)
-        if condition == .always { request.operation = .delete(key) }
+        if condition == .always { request.batchOperation = .delete(key) }
         try await call(request, combined: { _ in () }) { reply throws(StoreError) in try reply.expect(204) }
     }
 
     func increment(_ key: String, by amount: Int64, ttl: Duration?) async throws(StoreError) -> Int64 {
         var fields = "\"by\":\(amount)"
-        if let ttl { fields += ",\"ttl\":\(try Arguments.seconds(ttl))" }
-        let parsedKey = try Arguments.key(key)
+        if let ttl { fields += ",\"ttl\":\(try Arguments.ttlSeconds(ttl))" }
+        let parsedKey = try Arguments.validatedKey(key)
         var request = Request(
-            .post, Request.path(key) + "/increment", key: parsedKey, headers: [("content-type", Reply.jsonType)],
+            .post, Request.path(key) + "/increment", key: parsedKey, headers: [("content-type", Reply.jsonMediaType)],
             body: Array("{\(fields)}".utf8), isWrite: true)
-        request.operation = .increment(key, by: amount, ttl: ttl)
+        request.batchOperation = .increment(key, by: amount, ttl: ttl)
         return try await call(request, combined: \.number) { reply throws(StoreError) in
-            guard let sum = try reply.written(key).value.flatMap({ Int64($0) }) else {
-                throw reply.foreignResponseError()
+            guard let sum = try reply.writeResult(key).value.flatMap({ Int64($0) }) else {
+                throw reply.notThisStoreError()
             }
             return sum
         }
     }
 
     func ttl(_ key: String) async throws(StoreError) -> Expiry? {
-        try await expiry(Request(.get, "/ttl/\(key.percentEncoded)", key: try Arguments.key(key)))
+        try await requestExpiry(Request(.get, "/ttl/\(key.percentEncoded)", key: try Arguments.validatedKey(key)))
     }
 
     func setTTL(
         _ key: String, _ ttl: Duration?, _ condition: StoreClient.Condition
     ) async throws(StoreError) -> Expiry? {
         var request = Request(
-            ttl == nil ? .delete : .put, "/ttl/\(key.percentEncoded)", key: try Arguments.key(key),
+            ttl == nil ? .delete : .put, "/ttl/\(key.percentEncoded)", key: try Arguments.validatedKey(key),
             headers: condition.headers, isWrite: true)
         if let ttl {
-            request.headers.append(("content-type", Reply.jsonType))
-            request.body = try Request.json(["ttl": try Arguments.seconds(ttl)])
+            request.headers.append(("content-type", Reply.jsonMediaType))
+            request.body = try Request.json(["ttl": try Arguments.ttlSeconds(ttl)])
         }
-        return try await expiry(request)
+        return try await requestExpiry(request)
     }
 
-    private func expiry(_ request: Request) async throws(StoreError) -> Expiry? {
+    private func requestExpiry(_ request: Request) async throws(StoreError) -> Expiry? {
         try await call(request) { reply throws(StoreError) in
-            try reply.unlessAbsent { () throws(StoreError) -> Expiry in
+            try reply.nilIfNotFound { () throws(StoreError) -> Expiry in
                 let document = try reply.document(TTLDocument.self)
                 // `Duration` traps on huge numbers.
                 guard let version = Version(document.version), (0...1e12).contains(document.ttl ?? 0) else {
-                    throw reply.foreignResponseError()
+                    throw reply.notThisStoreError()
                 }
                 return Expiry(version: version, ttl: document.ttl.map { .seconds($0) }, expiresAt: document.expiresAt)
             }

@@ -6,36 +6,37 @@ extension HTTPConnection {
     func page(of listing: ListingRequest, after cursor: String) async throws(StoreError) -> ListingPage {
         var query: [(String, String)] = listing.keys.query
         if let delimiter = listing.delimiter { query.append(("delimiter", delimiter)) }
-        if listing.values { query.append(("values", "true")) }
+        if listing.includesValues { query.append(("values", "true")) }
         query.append(("limit", String(listing.pageSize)))
         if !cursor.isEmpty { query.append(("cursor", cursor)) }
         return try await call(Request(.get, "/keys", query, sendsTimeout: false)) { reply throws(StoreError) in
             let document = try reply.document(KeysDocument.self)
             let page = try ListingPage(
-                keys: document.keys.map(\.key), entries: listing.values ? document.keys.compactMap { Entry($0) } : [],
+                keys: document.keys.map(\.key),
+                entries: listing.includesValues ? document.keys.compactMap { Entry($0) } : [],
                 prefixes: document.prefixes, cursor: document.nextCursor, missingPartitions: document.incomplete.count)
             // A page that makes no progress would lead to an endless listing.
-            guard !listing.values || page.entries.count == page.keys.count, page.cursor != cursor else {
-                throw reply.foreignResponseError()
+            guard !listing.includesValues || page.entries.count == page.keys.count, page.cursor != cursor else {
+                throw reply.notThisStoreError()
             }
             return page
         }
     }
 
     func scan(_ keys: KeySelection, deletes: Bool, total: inout Int) async throws(StoreError) {
-        let first =
+        let baseRequest =
             deletes
             ? Request(.delete, "/keys", keys.query + [("all", String(keys.prefix.isEmpty))], isWrite: true)
             : Request(.get, "/count", keys.query)
         var cursor: String? = ""
         while let current = cursor {
-            var request = first
+            var request = baseRequest
             request.query.append(("cursor", current))
             let page = try await call(request) { reply throws(StoreError) in
                 let page = try reply.document(CountDocument.self)
                 // Only a delete can make progress without moving the cursor.
-                guard page.nextCursor != current || first.isWrite && page.count > 0 else {
-                    throw reply.foreignResponseError()
+                guard page.nextCursor != current || baseRequest.isWrite && page.count > 0 else {
+                    throw reply.notThisStoreError()
                 }
                 return page
             }

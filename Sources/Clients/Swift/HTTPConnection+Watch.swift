@@ -4,30 +4,33 @@ internal import KVProtocols
 
 extension HTTPConnection {
     func watch(
-        _ target: WatchTarget, after position: String?, _ attempts: Attempts
+        _ target: WatchTarget, after position: String?, _ attempts: RetryBudget
     ) async throws(StoreError) -> any WatchSource {
-        let heartbeat = try target.heartbeat.map(Arguments.heartbeat)
-        let server = try await select(nil, requiresRecentResponse: true, attempts)
+        let heartbeat = try target.heartbeat.map(Arguments.heartbeatSeconds)
+        let server = try await selectServer(nil, requiresRecentResponse: true, attempts)
         let address = server.address
-        var query = [(target.isKey ? "key" : "prefix", target.text)] + (target.values ? [] : [("values", "false")])
+        var query =
+            [(target.isKey ? "key" : "prefix", target.keyOrPrefix)]
+            + (target.includesValues ? [] : [("values", "false")])
         if let heartbeat { query.append(("heartbeat", String(heartbeat))) }
         let response: Transport.EventResponse
         do throws(TransportFailure) {
             response = try await transport.events(
-                Request(.get, "/watch", query, sendsTimeout: false).target(within: attempts.remaining), from: address,
+                Request(.get, "/watch", query, sendsTimeout: false).pathAndQuery(within: attempts.remaining),
+                from: address,
                 headers: server.headers, after: position, heartbeatSeconds: heartbeat, progress: target.needsProgress,
                 within: attempts.attemptTimeout(isWrite: false, reservesFailoverTime: server.reservesFailoverTime))
         } catch {
             let failure = StoreError(error, from: address, isWrite: false)
-            report(failure, at: address)
+            recordServerFailure(failure, at: address)
             throw failure
         }
         switch response {
         case .events(let events): return HTTPWatchSource(events: events)
         case .response(let response):
             let reply = Reply(response: response, address: address, isWrite: false)
-            let error = response.status >= 400 ? reply.failure() : reply.foreignResponseError()
-            report(error, at: address)
+            let error = response.status >= 400 ? reply.failure() : reply.notThisStoreError()
+            recordServerFailure(error, at: address)
             throw error
         }
     }
@@ -59,7 +62,7 @@ extension Change {
         do {
             document = try JSONDecoder().decode(EntryDocument.self, from: Data(event.data))
             if document.transaction != nil {
-                isLast = try JSONDecoder().decode(Marker.self, from: Data(event.data)).last ?? false
+                isLast = try JSONDecoder().decode(TransactionEndMarker.self, from: Data(event.data)).last ?? false
             }
         } catch { return nil }
         guard let version = Version(document.version), document.value == nil || document.bytes != nil else {
@@ -70,5 +73,5 @@ extension Change {
             transaction: document.transaction, isLast: isLast)
     }
 
-    private struct Marker: Decodable { var last: Bool? }
+    private struct TransactionEndMarker: Decodable { var last: Bool? }
 }

@@ -27,32 +27,32 @@ struct HTTPConnection: StoreConnection {
         _ request: Request, combined: (BatchResult) -> Result? = { _ in nil },
         _ read: (Reply) throws(StoreError) -> Result
     ) async throws(StoreError) -> Result {
-        var attempts = Attempts(within: timeout)
+        var attempts = RetryBudget(within: timeout)
         return try await call(request, &attempts, combined: combined, read)
     }
 
     func call<Result>(
-        _ request: Request, _ attempts: inout Attempts, combined: (BatchResult) -> Result? = { _ in nil },
+        _ request: Request, _ attempts: inout RetryBudget, combined: (BatchResult) -> Result? = { _ in nil },
         _ read: (Reply) throws(StoreError) -> Result
     ) async throws(StoreError) -> Result {
         try await attempts.run(isWrite: request.isWrite) { attempts throws(StoreError) in
-            let server = try await select(
+            let server = try await selectServer(
                 request.key, requiresRecentResponse: request.isWrite || attempts.isRetry, attempts)
-            switch try await combine(request, server, attempts) {
-            case .alone(let slot):
+            switch try await trySendInBatch(request, server, attempts) {
+            case .sendIndividually(let slot):
                 defer { if let slot { combiner.release(slot) } }
-                return try await exchange(request, server, attempts, read)
+                return try await sendAttempt(request, server, attempts, read)
             case .result(let result, let leader):
-                return try accept(result, to: request, from: server.address, leader: leader, combined)
+                return try handleBatchResult(result, to: request, from: server.address, leader: leader, combined)
             case .failure(let error):
-                report(error, at: server.address)
+                recordServerFailure(error, at: server.address)
                 throw error
             }
         }
     }
 
     /// The server for one attempt.
-    struct Selection: Sendable {
+    struct SelectedServer: Sendable {
         var address: ServerAddress
         var headers: [(String, String)]
         /// Whether the attempt must leave time for another server.
@@ -61,49 +61,55 @@ struct HTTPConnection: StoreConnection {
 
     /// Selects a server, and waits until one is usable. The health probes that this starts keep running after the call
     /// has ended, so a slow address delays only the first request.
-    func select(_ key: Key?, requiresRecentResponse: Bool, _ attempts: Attempts) async throws(StoreError) -> Selection {
+    func selectServer(_ key: Key?, requiresRecentResponse: Bool, _ attempts: RetryBudget) async throws(StoreError)
+        -> SelectedServer
+    {
         let search = ServerSelector.Search(
-            key: key, requiresRecentResponse: requiresRecentResponse, began: .now, headStart: attempts.headStart,
+            key: key, requiresRecentResponse: requiresRecentResponse, startedAt: .now,
+            probeWaitTimeout: attempts.preferredServerHeadStart,
             isRetry: attempts.isRetry)
         while !Task.isCancelled {
-            let seen = routing.waiters.finished
+            let finishedProbeCount = routing.probeWaiters.finishedCount
             let (decision, probes) = routing.update { $0.step(search, .now) }
             for probe in probes { Task { await probe.run(for: self) } }
             switch decision {
             case .use(let address):
                 return routing.read {
-                    Selection(
-                        address: address, headers: Transport.headers(clusterID: $0.topology.requiredID(at: address)),
-                        reservesFailoverTime: $0.topology.all.count > 1 && !attempts.isRetry)
+                    SelectedServer(
+                        address: address,
+                        headers: Transport.headers(clusterID: $0.topology.requiredClusterID(at: address)),
+                        reservesFailoverTime: $0.topology.allAddresses.count > 1 && !attempts.isRetry)
                 }
             case .fail(let error): throw error
             case .wait:
-                guard attempts.hasTime(after: .zero) else { throw routing.read { $0.failure } }
-                await routing.waiters.wait(after: seen, limit: search.headStart / 4)
+                guard attempts.hasTime(after: .zero) else { throw routing.read { $0.noUsableServerError } }
+                await routing.probeWaiters.wait(after: finishedProbeCount, timeout: search.probeWaitTimeout / 4)
             }
         }
         throw StoreError(.unavailable, "the call was cancelled before its request was sent")
     }
 
-    private func combine(_ request: Request, _ server: Selection, _ attempts: Attempts) async throws(StoreError)
+    private func trySendInBatch(_ request: Request, _ server: SelectedServer, _ attempts: RetryBudget)
+        async throws(StoreError)
         -> CombinedCall.Delivery
     {
-        guard let operation = request.operation, attempts.mayShareRequest else { return .alone(nil) }
+        guard let operation = request.batchOperation, attempts.mayShareRequest else { return .sendIndividually(nil) }
         let destination = CallCombiner.Destination(address: server.address, isWrite: request.isWrite)
         return try await combiner.submit(
             to: destination, headers: server.headers, supportCheckTimeout: attempts.remaining / 3
         ) {
             () throws(StoreError) in
-            let due: ContinuousClock.Instant =
+            let attemptDeadline: ContinuousClock.Instant =
                 .now
                 + attempts.attemptTimeout(isWrite: request.isWrite, reservesFailoverTime: server.reservesFailoverTime)
-            return try CombinedCall(operation, deadlines: (due, request.isWrite ? attempts.deadline : due))
+            return try CombinedCall(
+                operation, deadlines: (attemptDeadline, request.isWrite ? attempts.deadline : attemptDeadline))
         }
     }
 
     /// Handles the result of a call that was sent in a batch as if it were the response to a separate request: updates
     /// the routing state, and returns the value or throws the error.
-    private func accept<Result>(
+    private func handleBatchResult<Result>(
         _ result: BatchResult, to request: Request, from address: ServerAddress, leader: String?,
         _ convert: (BatchResult) -> Result?
     ) throws(StoreError) -> Result {
@@ -116,13 +122,14 @@ struct HTTPConnection: StoreConnection {
         let error: StoreError =
             result.error
             ?? StoreError(.notThisStore, "the response from \(address) is incomplete", mayHaveHappened: request.isWrite)
-        report(error, at: address)
+        recordServerFailure(error, at: address)
         throw error
     }
 
     /// Sends the request once.
-    func exchange<Result>(
-        _ request: Request, _ server: Selection, _ attempts: Attempts, _ read: (Reply) throws(StoreError) -> Result
+    func sendAttempt<Result>(
+        _ request: Request, _ server: SelectedServer, _ attempts: RetryBudget,
+        _ read: (Reply) throws(StoreError) -> Result
     ) async throws(StoreError) -> Result {
         let limit = attempts.attemptTimeout(isWrite: request.isWrite, reservesFailoverTime: server.reservesFailoverTime)
         do throws(StoreError) {
@@ -131,7 +138,7 @@ struct HTTPConnection: StoreConnection {
                 // Only the server may time out a write early, because only the server knows whether the write was
                 // applied.
                 response = try await transport.send(
-                    request.method, request.target(within: limit), to: server.address,
+                    request.method, request.pathAndQuery(within: limit), to: server.address,
                     headers: request.headers + server.headers, body: request.body,
                     within: request.isWrite ? attempts.remaining : limit)
             } catch {
@@ -147,17 +154,17 @@ struct HTTPConnection: StoreConnection {
                 let failure = reply.failure()
                 // Pass a "not found" response to `read`, because only the caller knows whether an absent key is an
                 // error.
-                guard failure.code == Reply.absent else { throw failure }
+                guard failure.code == Reply.notFoundCode else { throw failure }
             }
             return try read(reply)
         } catch {
-            report(error, at: server.address)
+            recordServerFailure(error, at: server.address)
             throw error
         }
     }
 
     /// Marks the address as failed in the routing state, unless any other server would have returned the same error.
-    func report(_ error: StoreError, at address: ServerAddress) {
+    func recordServerFailure(_ error: StoreError, at address: ServerAddress) {
         guard ![.conflict, .invalid, .refused].contains(error.kind), !error.isCancelled,
             error.code != Reply.batchFullCode
         else { return }
@@ -172,11 +179,11 @@ extension StoreError {
         if transportFailure.isUntrusted {
             self.init(.notThisStore, message + "; pass the path of the cluster's ca.crt as the authority")
         } else if isWrite, !transportFailure.isUnsent {
-            self.init(.outcomeUnknown, message, code: transportFailure.isCancelled ? StoreError.cancelled : "")
+            self.init(.outcomeUnknown, message, code: transportFailure.isCancelled ? StoreError.cancelledCode : "")
         } else if transportFailure.isTransient || transportFailure.isCancelled {
             self.init(
                 isWrite ? .notApplied : .unavailable, message,
-                code: transportFailure.isCancelled ? StoreError.cancelled : "")
+                code: transportFailure.isCancelled ? StoreError.cancelledCode : "")
         } else {
             self.init(transportFailure.isUnsent ? .invalid : .notThisStore, message)
         }

@@ -6,7 +6,7 @@ extension StoreClient {
     @discardableResult public func put(
         _ key: String, _ value: some Collection<UInt8>, keepTTL: Bool, _ condition: Condition = .always
     ) async throws(StoreError) -> Version {
-        try await connection.put(key, Array(value), keepTTL ? .kept : .unlimited, condition)
+        try await connection.put(key, Array(value), keepTTL ? .keepExisting : .unlimited, condition)
     }
 
     /// Stores text as UTF-8. If `keepTTL` is true and the key exists, the key keeps its expiry.

@@ -23,7 +23,7 @@ extension StoreClient {
         _ prefix: String = "", delimiter: String? = nil, start: String = "", end: String = "", limit: Int? = nil
     ) -> Listing<String> {
         let request = ListingRequest(
-            keys: KeySelection(prefix: prefix, start: start, end: end), delimiter: delimiter, values: false,
+            keys: KeySelection(prefix: prefix, start: start, end: end), delimiter: delimiter, includesValues: false,
             limit: limit ?? .max)
         return Listing(connection, request) { page in
             let names = page.keys + page.prefixes
@@ -41,7 +41,7 @@ extension StoreClient {
         Entry
     > {
         let request = ListingRequest(
-            keys: KeySelection(prefix: prefix, start: start, end: end), delimiter: nil, values: true,
+            keys: KeySelection(prefix: prefix, start: start, end: end), delimiter: nil, includesValues: true,
             limit: limit ?? .max)
         return Listing(connection, request) { $0.entries }
     }
@@ -53,15 +53,15 @@ public struct Listing<Element: Sendable>: AsyncSequence, Sendable {
 
     private let connection: any StoreConnection
     private let request: ListingRequest
-    private let read: @Sendable (ListingPage) -> [Element]
+    private let extractElements: @Sendable (ListingPage) -> [Element]
 
     init(
         _ connection: any StoreConnection, _ request: ListingRequest,
-        _ read: @escaping @Sendable (ListingPage) -> [Element]
+        _ extractElements: @escaping @Sendable (ListingPage) -> [Element]
     ) {
         self.connection = connection
         self.request = request
-        self.read = read
+        self.extractElements = extractElements
     }
 
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(listing: self) }
@@ -83,7 +83,7 @@ public struct Listing<Element: Sendable>: AsyncSequence, Sendable {
             guard request.limit >= 0 else { throw StoreError(.invalid, "the limit must not be negative") }
             while page.isEmpty, request.limit > 0, let last = cursor {
                 let next = try await listing.connection.page(of: request, after: last)
-                (page, cursor) = (listing.read(next).prefix(request.limit), next.cursor)
+                (page, cursor) = (listing.extractElements(next).prefix(request.limit), next.cursor)
                 request.limit -= page.count
             }
             return page.popFirst()
@@ -104,7 +104,7 @@ package struct KeySelection: Sendable {
 package struct ListingRequest: Sendable {
     package let keys: KeySelection
     package let delimiter: String?
-    package let values: Bool
+    package let includesValues: Bool
     var limit: Int
 
     package var pageSize: Int { min(limit, 1_000) }

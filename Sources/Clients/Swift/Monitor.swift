@@ -30,7 +30,8 @@ final class Monitor<State: Sendable>: Sendable {
     func wait(until deadline: ContinuousClock.Instant? = nil, for condition: @escaping Condition) async {
         if read(condition) { return }
         let timer = Task {
-            while await Attempts.wait(deadline.map { $0 - .now } ?? .seconds(3_600)), deadline == nil {}
+            while await RetryBudget.sleepUnlessCancelled(deadline.map { $0 - .now } ?? .seconds(3_600)), deadline == nil
+            {}
         }
         let isMet = guarded.locked { guarded -> Bool in
             guarded.waiters[timer] = condition

@@ -5,15 +5,15 @@ struct Probe: Sendable {
     let address: ServerAddress
     /// The cluster ID that the server must confirm. Set if the client discovered the address, instead of being
     /// configured with it.
-    let requiredID: String?
+    let requiredClusterID: String?
     let fetchesMap: Bool
     let checksHealth: Bool
 
     /// Runs the probe, and records the result in the client's routing state.
     func run(for client: HTTPConnection) async {
-        defer { client.routing.waiters.wakeAll() }
+        defer { client.routing.probeWaiters.wakeAll() }
         do throws(StoreError) {
-            let isController = fetchesMap ? try await identify(client) : false
+            let isController = fetchesMap ? try await identifyServer(client) : false
             if checksHealth, !isController { try await checkHealth(client) }
             client.routing.update { $0.recordProbe(address, nil, .now) }
         } catch {
@@ -23,17 +23,18 @@ struct Probe: Sendable {
 
     /// Requests the cluster map from the server, and records the map or the node's name in the routing state.
     /// - Returns: whether the server is a controller.
-    private func identify(_ client: HTTPConnection) async throws(StoreError) -> Bool {
+    private func identifyServer(_ client: HTTPConnection) async throws(StoreError) -> Bool {
         let reply = try await get("/map", client)
         if reply.response.status >= 400 {
             let error = reply.failure()
             guard error.code == "unknown_path", reply.response.isFromNode else { throw error }
-            client.routing.update { $0.topology.take(node: reply.response.header("kv-served-by"), at: address) }
+            client.routing.update { $0.topology.record(node: reply.response.header("kv-served-by"), at: address) }
             return false
         }
         let map = try reply.document(MapDocument.self)
-        guard client.routing.update({ $0.topology.take(map, from: address, access: client.transport.access) }) else {
-            throw reply.foreignResponseError()
+        guard client.routing.update({ $0.topology.adoptMap(map, from: address, access: client.transport.access) })
+        else {
+            throw reply.notThisStoreError()
         }
         return true
     }
@@ -42,8 +43,8 @@ struct Probe: Sendable {
         let reply = try await get("/health", client)
         let health = ServerHealth(reply.response.body)
         // Older releases ignore the cluster ID in the request header, so the response must confirm the ID.
-        if let requiredID, health?.clusterID != requiredID {
-            throw StoreError(.unavailable, "\(address) did not confirm the cluster ID", code: Reply.wrongCluster)
+        if let requiredClusterID, health?.clusterID != requiredClusterID {
+            throw StoreError(.unavailable, "\(address) did not confirm the cluster ID", code: Reply.wrongClusterCode)
         }
         guard let health else {
             // Accept a response below 500 that is not a health report, because a proxy may not expose `/health`.
@@ -59,7 +60,7 @@ struct Probe: Sendable {
         do throws(TransportFailure) {
             let response = try await client.transport.send(
                 .get, path, to: address,
-                headers: Transport.headers(clusterID: requiredID) + [(ServerHealth.probeHeader, "true")],
+                headers: Transport.headers(clusterID: requiredClusterID) + [(ServerHealth.probeHeader, "true")],
                 within: min(max(.seconds(2), client.timeout / 3), .seconds(10)))
             return Reply(response: response, address: address, isWrite: false)
         } catch {

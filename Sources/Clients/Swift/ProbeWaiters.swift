@@ -4,29 +4,30 @@ internal import Synchronization
 /// Lets calls wait until a probe of a server finishes.
 final class ProbeWaiters: Sendable {
     private struct State: Sendable {
-        var finished: UInt64 = 0
+        var finishedCount: UInt64 = 0
         var timers: Set<Task<Bool, Never>> = []
     }
 
     private let state = Mutex(State())
 
     /// The number of finished probes.
-    var finished: UInt64 { state.locked { $0.finished } }
+    var finishedCount: UInt64 { state.locked { $0.finishedCount } }
 
     func wakeAll() {
         let timers = state.locked { state -> Set<Task<Bool, Never>> in
-            state.finished += 1
+            state.finishedCount += 1
             return state.timers
         }
         for timer in timers { timer.cancel() }
     }
 
-    /// Returns when `finished` exceeds `seen`, or after `limit`. Cancellation does not shorten the wait.
-    func wait(after seen: UInt64, limit: Duration) async {
-        let timer = Task { await Attempts.wait(limit) }
+    /// Returns when `finishedCount` exceeds `previousCount`, or after `timeout`. Cancellation does not shorten the
+    /// wait.
+    func wait(after previousCount: UInt64, timeout: Duration) async {
+        let timer = Task { await RetryBudget.sleepUnlessCancelled(timeout) }
         let hasMissed = state.locked { state -> Bool in
             state.timers.insert(timer)
-            return state.finished > seen
+            return state.finishedCount > previousCount
         }
         if hasMissed { timer.cancel() }
         _ = await timer.value

@@ -5,8 +5,8 @@ internal import KVProtocols
 /// Validates and decodes an HTTP response from the store. The response is trusted only if it has the store's format,
 /// because proxies, login pages and other services can respond too.
 struct Reply {
-    static let rawType = "application/octet-stream"
-    static let jsonType = "application/json"
+    static let rawMediaType = "application/octet-stream"
+    static let jsonMediaType = "application/json"
     /// The number of characters of a server's message that are kept in the error.
     private static let maximumDetailLength = 1_000
 
@@ -23,22 +23,22 @@ struct Reply {
             status == 204 || !response.header("content-length").isEmpty || !response.header("transfer-encoding").isEmpty
         guard response.status == status, response.header("content-encoding").isEmpty, isComplete,
             type == nil || mediaType == type, status != 204 || response.isFromNode
-        else { throw foreignResponseError() }
+        else { throw notThisStoreError() }
     }
 
     /// Decodes the JSON of a successful response.
     func document<Document: Decodable>(_ type: Document.Type) throws(StoreError) -> Document {
-        try expect(200, type: Reply.jsonType)
+        try expect(200, type: Reply.jsonMediaType)
         return try decode(type)
     }
 
     /// Decodes the response to a successful write to `key`.
-    func written(_ key: String) throws(StoreError) -> (version: Version, value: String?) {
-        try expect(response.status == 201 ? 201 : 200, type: Reply.jsonType)
+    func writeResult(_ key: String) throws(StoreError) -> (version: Version, value: String?) {
+        try expect(response.status == 201 ? 201 : 200, type: Reply.jsonMediaType)
         let document = try decode(WriteResultDocument.self)
         let version = try version()
         guard document.key.utf8.elementsEqual(key.utf8), Version(document.version) == version else {
-            throw foreignResponseError()
+            throw notThisStoreError()
         }
         return (version, document.value)
     }
@@ -47,38 +47,38 @@ struct Reply {
     func version() throws(StoreError) -> Version {
         let tag = response.header("etag")
         guard tag.count > 2, tag.hasPrefix("\""), tag.hasSuffix("\""), let version = Version(tag.dropFirst().dropLast())
-        else { throw foreignResponseError() }
+        else { throw notThisStoreError() }
         return version
     }
 
     func expiry() throws(StoreError) -> UInt64? {
         let text = response.header("kv-expires-at")
         if text.isEmpty { return nil }
-        guard let time = UInt64(text) else { throw foreignResponseError() }
+        guard let time = UInt64(text) else { throw notThisStoreError() }
         return time
     }
 
     /// The result of `read` for a successful response, or `nil` if the key has no value.
-    func unlessAbsent<Result>(_ read: () throws(StoreError) -> Result) throws(StoreError) -> Result? {
+    func nilIfNotFound<Result>(_ read: () throws(StoreError) -> Result) throws(StoreError) -> Result? {
         guard response.status >= 400 else { return try read() }
         let error = failure()
-        if error.code == Reply.absent { return nil }
+        if error.code == Reply.notFoundCode { return nil }
         throw error
     }
 
-    static let absent = "not_found"
-    static let wrongCluster = "wrong_cluster"
+    static let notFoundCode = "not_found"
+    static let wrongClusterCode = "wrong_cluster"
 
     // MARK: Failures
 
     /// The error for a response with status 400 or higher.
     func failure() -> StoreError {
-        guard mediaType == "application/problem+json" else { return foreignResponseError() }
+        guard mediaType == "application/problem+json" else { return notThisStoreError() }
         do {
             let problem = try decode(ProblemDocument.self)
-            guard problem.status == response.status else { return foreignResponseError() }
+            guard problem.status == response.status else { return notThisStoreError() }
             let version = response.header("etag").isEmpty ? nil : try version()
-            return Reply.failure(problem, isWrite: isWrite, version: version) ?? foreignResponseError()
+            return Reply.failure(problem, isWrite: isWrite, version: version) ?? notThisStoreError()
         } catch {
             return error
         }
@@ -99,7 +99,7 @@ struct Reply {
     static let batchFullCode = "batch_answer_full"
 
     /// The error for a response that another service wrote or altered. A write may still have reached the store.
-    func foreignResponseError() -> StoreError {
+    func notThisStoreError() -> StoreError {
         let message =
             """
             the response from \(address) (status \(response.status)) is not from a kv server; check the URL and \
@@ -120,7 +120,7 @@ struct Reply {
         do {
             return try JSONDecoder().decode(type, from: Data(response.body))
         } catch {
-            throw foreignResponseError()
+            throw notThisStoreError()
         }
     }
 }

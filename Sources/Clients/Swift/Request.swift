@@ -14,7 +14,7 @@ struct Request: Sendable {
     /// Whether the request sends its timeout to the server.
     var sendsTimeout: Bool
     /// The same call as an operation of a batch, if it can share a request with other calls.
-    var operation: BatchOperation?
+    var batchOperation: BatchOperation?
 
     init(
         _ method: Transport.Method, _ path: String, _ query: [(String, String)] = [], key: Key? = nil,
@@ -31,9 +31,9 @@ struct Request: Sendable {
     }
 
     /// The path and query for a request with this timeout.
-    func target(within limit: Duration) -> String {
+    func pathAndQuery(within limit: Duration) -> String {
         var query = query
-        if sendsTimeout { query.append(("timeout", String(Attempts.serverMilliseconds(within: limit)))) }
+        if sendsTimeout { query.append(("timeout", String(RetryBudget.serverTimeoutMilliseconds(within: limit)))) }
         let pairs = query.map { "\($0)=\($1.percentEncoded)" }
         return pairs.isEmpty ? path : path + "?" + pairs.joined(separator: "&")
     }

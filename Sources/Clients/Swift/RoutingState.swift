@@ -3,7 +3,7 @@ internal import Synchronization
 
 /// The routing state that all tasks of a client share.
 final class RoutingState: Sendable {
-    let waiters = ProbeWaiters()
+    let probeWaiters = ProbeWaiters()
     private let state: Mutex<ServerSelector>
 
     init(_ seeds: [ServerAddress], discoversNodes: Bool = true) {

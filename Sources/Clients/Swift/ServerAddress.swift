@@ -21,26 +21,27 @@ package struct ServerAddress: Hashable, Sendable, CustomStringConvertible {
             text = String(text.dropFirst().dropLast())
         }
         var scheme = isEncrypted ? "https" : "http"
-        var rest = text[...]
+        var withoutScheme = text[...]
         if let separator = text.indices.first(where: { text[$0...].hasPrefix("://") }) {
             scheme = text[..<separator].lowercased()
-            rest = text[separator...].dropFirst(3)
+            withoutScheme = text[separator...].dropFirst(3)
         }
-        while rest.hasSuffix("/") { rest.removeLast() }
+        while withoutScheme.hasSuffix("/") { withoutScheme.removeLast() }
         guard scheme == "http" || scheme == "https" else {
             throw StoreError(.invalid, "\(text) has an unsupported URL scheme; use http:// or https://")
         }
-        guard !rest.isEmpty, !rest.contains(where: { $0.isWhitespace || "?#,\"'".contains($0) }) else {
+        guard !withoutScheme.isEmpty, !withoutScheme.contains(where: { $0.isWhitespace || "?#,\"'".contains($0) })
+        else {
             throw StoreError(.invalid, "\"\(text)\" is not a valid endpoint; use a URL such as http://127.0.0.1:8000")
         }
-        url = "\(scheme)://\(rest)"
+        url = "\(scheme)://\(withoutScheme)"
         self.isEncrypted = scheme == "https"
-        let host: Substring = rest.prefix { $0 != ":" && $0 != "/" }
+        let host: Substring = withoutScheme.prefix { $0 != ":" && $0 != "/" }
         hostName = host.hasPrefix("[") || host.allSatisfy { $0.isNumber || $0 == "." } ? nil : String(host)
     }
 
     /// Whether the host is a loopback address or `localhost`, so that requests stay on this machine.
-    package var isLocal: Bool {
+    package var isLoopback: Bool {
         guard let host = URLComponents(string: url)?.host?.lowercased() else { return false }
         if host == "localhost" || host == "[::1]" || host == "::1" { return true }
         // Parse the address instead of checking its prefix, because a name such as 127.example.org can resolve to any

@@ -12,11 +12,11 @@ struct ServerSelector: Sendable {
         var key: Key?
         /// Whether the server must have responded within `freshnessWindow`.
         var requiresRecentResponse: Bool
-        var began: Instant
+        var startedAt: Instant
         /// How long to wait for a probe of the preferred server before using a less suitable server.
-        var headStart: Duration
-        /// Whether the attempt is a retry. The server must then have responded since `began`, because one fault often
-        /// affects several addresses.
+        var probeWaitTimeout: Duration
+        /// Whether the attempt is a retry. The server must then have responded since `startedAt`, because one fault
+        /// often affects several addresses.
         var isRetry = false
         /// A random number that selects the node if no leader is known.
         var randomIndex = Int.random(in: 0..<Int.max)
@@ -28,65 +28,70 @@ struct ServerSelector: Sendable {
         case fail(StoreError)
     }
 
-    private struct Health {
+    private struct AddressHealth {
         /// When the address last responded. A failure clears it.
         var respondedAt: Instant?
         var failure: (error: StoreError, at: Instant)?
         var backoff = Duration.zero
-        var probingSince: Instant?
+        var probeStartedAt: Instant?
     }
 
+    /// The maximum age of a response that satisfies `requiresRecentResponse`.
     private static let freshnessWindow = Duration.seconds(1)
-    private static let mapInterval = Duration.seconds(5)
+    private static let minMapRefreshInterval = Duration.seconds(5)
     /// The bounds of the delay before a failed address is probed again, while other addresses work.
-    private static let backoffs = (first: Duration.milliseconds(250), longest: Duration.seconds(30))
+    private static let backoffBounds = (first: Duration.milliseconds(250), longest: Duration.seconds(30))
 
     var topology: Topology
-    private var health: [ServerAddress: Health] = [:]
+    private var health: [ServerAddress: AddressHealth] = [:]
     private var isMapStale = true
-    private var nextMapRequest: Instant?
-    private var probes: [Probe] = []
+    private var nextMapRequestAt: Instant?
+    private var queuedProbes: [Probe] = []
 
     init(_ topology: Topology) { self.topology = topology }
 
     /// Decides the next step of a search. The caller must run the returned probes, and report each result to
     /// `recordProbe`.
     mutating func step(_ search: Search, _ now: Instant) -> (decision: Decision, probes: [Probe]) {
-        defer { probes = [] }
-        if isMapStale, now >= nextMapRequest ?? now {
-            (isMapStale, nextMapRequest) = (false, now + Self.mapInterval)
-            health = health.filter { [all = Set(topology.all)] in all.contains($0.key) }
-            for address in topology.mapSources where topology.discoversNodes || !topology.identified.contains(address) {
-                probe(address, now, forMap: true)
+        defer { queuedProbes = [] }
+        if isMapStale, now >= nextMapRequestAt ?? now {
+            (isMapStale, nextMapRequestAt) = (false, now + Self.minMapRefreshInterval)
+            health = health.filter { [all = Set(topology.allAddresses)] in all.contains($0.key) }
+            for address in topology.possibleControllers
+            where topology.discoversNodes || !topology.identifiedSeeds.contains(address) {
+                queueProbe(address, now, forMap: true)
             }
         }
         let decision = decide(search, now)
-        return (decision, probes)
+        return (decision, queuedProbes)
     }
 
     private mutating func decide(_ search: Search, _ now: Instant) -> Decision {
-        let preferred = search.key.flatMap { topology.leader(of: $0) } ?? anyNode(search.randomIndex)
+        let preferred =
+            search.key.flatMap { topology.leaderAddresses(of: $0) } ?? randomNodeAddresses(search.randomIndex)
         for address in preferred {
             if isUsable(address, search, now) { return .use(address) }
-            if !isBackingOff(address, now) { probe(address, now) }
+            if !isBackingOff(address, now) { queueProbe(address, now) }
         }
-        if preferred.contains(where: { isProbePending($0, search, now) }) { return .wait }
-        let all = topology.all
-        if let address = all.first(where: { isUsable($0, search, now) }) { return .use(address) }
-        let cutoff = max(search.began, now - Self.backoffs.first)
-        for address in all where health[address]?.failure.map({ $0.at < cutoff }) ?? true { probe(address, now) }
-        if all.contains(where: { isProbePending($0, search, now) }) { return .wait }
+        if preferred.contains(where: { shouldWaitForProbe($0, search, now) }) { return .wait }
+        let addresses = topology.allAddresses
+        if let address = addresses.first(where: { isUsable($0, search, now) }) { return .use(address) }
+        let cutoff = max(search.startedAt, now - Self.backoffBounds.first)
+        for address in addresses where health[address]?.failure.map({ $0.at < cutoff }) ?? true {
+            queueProbe(address, now)
+        }
+        if addresses.contains(where: { shouldWaitForProbe($0, search, now) }) { return .wait }
         // As a last resort, use a server that is not ready. It may still serve this key, or report why it cannot.
-        let degraded = all.filter { address in
+        let degraded = addresses.filter { address in
             guard let failure = health[address]?.failure, failure.at >= cutoff else { return false }
-            return failure.error.isDegradation
+            return failure.error.isTemporaryServerError
         }
         if !degraded.isEmpty { return .use(degraded[search.randomIndex % degraded.count]) }
-        return all.contains { health[$0]?.probingSince != nil } ? .wait : .fail(failure)
+        return addresses.contains { health[$0]?.probeStartedAt != nil } ? .wait : .fail(noUsableServerError)
     }
 
     /// The error to report when no server is usable. It is permanent only if every seed address has a permanent error.
-    var failure: StoreError {
+    var noUsableServerError: StoreError {
         let errors = topology.seeds.map {
             health[$0]?.failure?.error ?? StoreError(.unavailable, "no response from \($0): the request timed out")
         }
@@ -99,15 +104,15 @@ struct ServerSelector: Sendable {
     // MARK: Results
 
     mutating func recordSuccess(_ address: ServerAddress, _ now: Instant) {
-        health[address] = Health(respondedAt: now, probingSince: health[address]?.probingSince)
+        health[address] = AddressHealth(respondedAt: now, probeStartedAt: health[address]?.probeStartedAt)
     }
 
     mutating func recordFailure(_ address: ServerAddress, _ error: StoreError, _ now: Instant) {
         isMapStale = true
-        var state = health[address] ?? Health()
+        var state = health[address] ?? AddressHealth()
         // Requests that fail together increase the backoff only once.
         if !isBackingOff(address, now) {
-            state.backoff = min(max(Self.backoffs.first, state.backoff * 2), Self.backoffs.longest)
+            state.backoff = min(max(Self.backoffBounds.first, state.backoff * 2), Self.backoffBounds.longest)
         }
         state.respondedAt = nil
         state.failure = (error, now)
@@ -117,34 +122,35 @@ struct ServerSelector: Sendable {
     /// Records a probe's result. A successful probe does not reset the backoff, because a server can pass probes and
     /// still fail requests.
     mutating func recordProbe(_ address: ServerAddress, _ error: StoreError?, _ now: Instant) {
-        health[address]?.probingSince = nil
+        health[address]?.probeStartedAt = nil
         if let error { return recordFailure(address, error, now) }
-        health[address] = Health(respondedAt: now, backoff: health[address]?.backoff ?? .zero)
+        health[address] = AddressHealth(respondedAt: now, backoff: health[address]?.backoff ?? .zero)
     }
 
     mutating func recordLeader(_ key: Key, ledBy leader: String) {
-        topology.note(leader: leader, of: key)
-        if topology.nodes[leader] == nil { isMapStale = true }
+        topology.record(leader: leader, of: key)
+        if topology.addressesByNode[leader] == nil { isMapStale = true }
     }
 
     // MARK: Addresses
 
-    private func anyNode(_ randomIndex: Int) -> [ServerAddress] {
-        let nodes = Array(topology.nodes.values)
+    private func randomNodeAddresses(_ randomIndex: Int) -> [ServerAddress] {
+        let nodes = Array(topology.addressesByNode.values)
         return nodes.isEmpty ? [] : nodes[randomIndex % nodes.count]
     }
 
     private func isUsable(_ address: ServerAddress, _ search: Search, _ now: Instant) -> Bool {
         guard let state = health[address], let time = state.respondedAt else { return false }
-        if topology.all.count == 1 { return true }
+        if topology.allAddresses.count == 1 { return true }
         // While a probe is in flight, responses from before the probe are ignored.
-        if let since = state.probingSince, time < since { return false }
-        return !search.requiresRecentResponse || time >= search.began - (search.isRetry ? .zero : Self.freshnessWindow)
+        if let since = state.probeStartedAt, time < since { return false }
+        return !search.requiresRecentResponse
+            || time >= search.startedAt - (search.isRetry ? .zero : Self.freshnessWindow)
     }
 
-    private func isProbePending(_ address: ServerAddress, _ search: Search, _ now: Instant) -> Bool {
-        guard let state = health[address], state.failure == nil, let since = state.probingSince else { return false }
-        return now < since + search.headStart
+    private func shouldWaitForProbe(_ address: ServerAddress, _ search: Search, _ now: Instant) -> Bool {
+        guard let state = health[address], state.failure == nil, let since = state.probeStartedAt else { return false }
+        return now < since + search.probeWaitTimeout
     }
 
     private func isBackingOff(_ address: ServerAddress, _ now: Instant) -> Bool {
@@ -153,16 +159,16 @@ struct ServerSelector: Sendable {
     }
 
     /// Queues a probe, unless one is already in flight for the address.
-    private mutating func probe(_ address: ServerAddress, _ now: Instant, forMap: Bool = false) {
-        guard health[address]?.probingSince == nil else { return }
-        health[address, default: Health()].probingSince = now
-        let id = topology.requiredID(at: address)
-        let isOnlyAddress = topology.all.count == 1
+    private mutating func queueProbe(_ address: ServerAddress, _ now: Instant, forMap: Bool = false) {
+        guard health[address]?.probeStartedAt == nil else { return }
+        health[address, default: AddressHealth()].probeStartedAt = now
+        let id = topology.requiredClusterID(at: address)
+        let isOnlyAddress = topology.allAddresses.count == 1
         let needsIdentification =
-            !topology.identified.contains(address) || health[address]?.failure?.error.kind == .notThisStore
-        probes.append(
+            !topology.identifiedSeeds.contains(address) || health[address]?.failure?.error.kind == .notThisStore
+        queuedProbes.append(
             Probe(
-                address: address, requiredID: id,
+                address: address, requiredClusterID: id,
                 fetchesMap: id == nil && (forMap || isOnlyAddress || needsIdentification),
                 checksHealth: !isOnlyAddress))
     }
@@ -170,5 +176,5 @@ struct ServerSelector: Sendable {
 
 extension StoreError {
     /// Whether the error is a temporary problem that a server of the expected cluster reported.
-    fileprivate var isDegradation: Bool { isRetryable && !code.isEmpty && code != Reply.wrongCluster }
+    fileprivate var isTemporaryServerError: Bool { isRetryable && !code.isEmpty && code != Reply.wrongClusterCode }
 }

@@ -53,7 +53,7 @@ public struct StoreClient: Sendable {
         var seeds: [ServerAddress] = []
         for text in addresses {
             let address = try ServerAddress(text, isEncrypted: access.defaultsToTLS)
-            guard access.mayBeSent(to: address) else {
+            guard access.canSendTokenSafely(to: address) else {
                 throw StoreError(.invalid, "cannot send the token to \(address) in clear text; use https://")
             }
             seeds.append(address)

@@ -8,7 +8,7 @@ package protocol StoreConnection: Sendable {
     var timeout: Duration { get }
     /// The counter of the locks and sessions in use. `nil` unless the connection's lifetime is tied to a node in this
     /// process.
-    var holders: HolderCounter? { get }
+    var holderCounter: LockAndSessionCounter? { get }
 
     /// The same connection with another timeout.
     func with(timeout: Duration) -> Self
@@ -28,8 +28,8 @@ package protocol StoreConnection: Sendable {
     ) async throws(StoreError) -> TransactionResult
 
     /// Sends one request of a session, and returns a result for each step.
-    func session(
-        _ steps: [SessionStep], ttl: Duration, within limit: Duration
+    func sendSessionSteps(
+        _ steps: [SessionStep], ttl: Duration, within timeout: Duration
     ) async throws(StoreError) -> [SessionStep.Result]
 
     /// Fetches one page of a listing.
@@ -42,19 +42,19 @@ package protocol StoreConnection: Sendable {
     /// Makes one attempt to start a watch.
     /// - Throws: an error with the code `bad_event_id` if the store does not recognize `position`.
     func watch(
-        _ target: WatchTarget, after position: String?, _ attempts: Attempts
+        _ target: WatchTarget, after position: String?, _ attempts: RetryBudget
     ) async throws(StoreError) -> any WatchSource
 }
 
 extension StoreConnection {
-    package var holders: HolderCounter? { nil }
+    package var holderCounter: LockAndSessionCounter? { nil }
 }
 
 /// When a written value expires.
 package enum Lifetime: Hashable, Sendable {
     case unlimited
     /// The new value keeps the expiry of the key's current value.
-    case kept
+    case keepExisting
     case ttl(Duration)
     /// An expiry time in milliseconds since 1970. Servers before release 0.3.0 reject it.
     case until(UInt64)

@@ -30,7 +30,7 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
     /// A human-readable description of the failure.
     public var message: String
     /// The store's stable error code, as listed in docs/reference/http.md. Empty if the store returned none, and
-    /// `cancelled` for a cancelled task.
+    /// `cancelledCode` for a cancelled task.
     public var code: String
     /// Whether a write may have taken effect, or still may. If `false`, nothing was written and nothing will be.
     public var mayHaveHappened: Bool
@@ -53,14 +53,14 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
     var isRetryable: Bool { (kind == .notApplied || kind == .unavailable) && !isCancelled }
 
     /// Whether there is no result because the task was cancelled.
-    public var isCancelled: Bool { code == StoreError.cancelled }
+    public var isCancelled: Bool { code == StoreError.cancelledCode }
 
-    static let cancelled = "cancelled"
+    static let cancelledCode = "cancelled"
 
     /// Returns the error for a call whose task was cancelled.
     package static func cancellation(isWrite: Bool, isSent: Bool) -> StoreError {
         let kind: Kind = !isWrite ? .unavailable : isSent ? .outcomeUnknown : .notApplied
-        return StoreError(kind, "the call was cancelled", code: cancelled)
+        return StoreError(kind, "the call was cancelled", code: cancelledCode)
     }
 
     /// Creates the error for a failure that a node reports.
@@ -75,7 +75,7 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
             case (401, _), (403, _), (429, _), (_, "encryption_required"): .refused
             case _ where isWrite && isUnknown: .outcomeUnknown
             case (500..., _), (_, "body_too_slow"), (_, "body_cut_off"), (_, Reply.batchFullCode),
-                (_, Reply.wrongCluster):
+                (_, Reply.wrongClusterCode):
                 isWrite ? .notApplied : .unavailable
             default: .invalid
             }

@@ -5,6 +5,7 @@ internal import KVProtocols
 /// One result in the response to a streamed batch. It is parsed with `JSONScanner`, because `JSONDecoder` would cost
 /// more than combining calls saves.
 struct StreamedResult {
+    /// The position of the operation in the batch.
     private(set) var index: Int = -1
     private(set) var leader: String?
     private var key: [UInt8] = []
@@ -16,7 +17,7 @@ struct StreamedResult {
     private var problem: ProblemDocument?
 
     /// Parses the results in one line of the response. Returns `nil` if the line is malformed.
-    static func list(in line: UnsafeRawBufferPointer) -> [StreamedResult]? {
+    static func parseResults(in line: UnsafeRawBufferPointer) -> [StreamedResult]? {
         var (json, results): (JSONScanner, [StreamedResult]?) = (JSONScanner(line), nil)
         do throws(JSONError) {
             try json.object { (name, json) throws(JSONError) in
@@ -33,7 +34,7 @@ struct StreamedResult {
 
     private init(_ json: inout JSONScanner, in line: UnsafeRawBufferPointer) throws(JSONError) {
         let start: Int = json.offset
-        var isEncoded: Bool = false
+        var isBase64: Bool = false
         try json.object { (name, json) throws(JSONError) in
             switch name {
             case "index": index = Int(clamping: try json.integer())
@@ -41,15 +42,15 @@ struct StreamedResult {
             case "key": key = try json.string()
             case "status": status = Int(clamping: try json.integer())
             case "value": value = try json.string()
-            case "encoding": isEncoded = try json.string().elementsEqual("base64".utf8)
+            case "encoding": isBase64 = try json.string().elementsEqual("base64".utf8)
             case "version": version = Version(String(decoding: try json.string(), as: UTF8.self))
             case "expires_at": expiresAt = UInt64(try json.numberText())
-            case "code": isAbsent = try json.string().elementsEqual(Reply.absent.utf8)
+            case "code": isAbsent = try json.string().elementsEqual(Reply.notFoundCode.utf8)
             case "acks", "required": _ = try json.numberText()
             default: _ = try json.skipValue()
             }
         }
-        if isEncoded { value = value.flatMap(Base64.decode) }
+        if isBase64 { value = value.flatMap(Base64.decode) }
         if status >= 400, !isAbsent { problem = ProblemDocument(Array(line[start..<json.offset])) }
     }
 

@@ -5,50 +5,55 @@ internal import KVProtocols
 struct Topology: Sendable {
     /// The addresses that the application provided. They define which cluster the client belongs to.
     let seeds: [ServerAddress]
+    /// Whether the client also connects to the addresses in the cluster map.
     let discoversNodes: Bool
     /// All addresses without duplicates, node addresses first.
-    private(set) var all: [ServerAddress]
+    private(set) var allAddresses: [ServerAddress]
     /// Each node's addresses in order of preference.
-    private(set) var nodes: [String: [ServerAddress]] = [:]
+    private(set) var addressesByNode: [String: [ServerAddress]] = [:]
     /// The addresses in `seeds` that have responded as a server of the store.
-    private(set) var identified: Set<ServerAddress> = []
+    private(set) var identifiedSeeds: Set<ServerAddress> = []
     private var seedNodeNames: [ServerAddress: String] = [:]
-    private var discovered: [String: [ServerAddress]] = [:]
+    private var discoveredAddressesByNode: [String: [ServerAddress]] = [:]
     private var clusterID: String?
     /// The leaders' node names, by partition index. Until the number of partitions is known, they are indexed by slot.
     private var leaders: [Int: String] = [:]
-    private var slotsPerLeader = 1
+    private var slotsPerPartition = 1
 
     init(_ addresses: [ServerAddress], discoversNodes: Bool) {
         seeds = Self.unique(addresses)
-        all = seeds
+        allAddresses = seeds
         self.discoversNodes = discoversNodes
     }
 
     /// The addresses in `seeds` that are, or may be, controllers.
-    var mapSources: [ServerAddress] { seeds.filter { seedNodeNames[$0] == nil } }
+    var possibleControllers: [ServerAddress] { seeds.filter { seedNodeNames[$0] == nil } }
 
     /// Returns the cluster ID that the server at a discovered address must have, or `nil` for an address in `seeds`.
-    func requiredID(at address: ServerAddress) -> String? { seeds.contains(address) ? nil : clusterID }
+    func requiredClusterID(at address: ServerAddress) -> String? { seeds.contains(address) ? nil : clusterID }
 
-    func leader(of key: Key) -> [ServerAddress]? { leaders[index(of: key)].flatMap { nodes[$0] } }
+    func leaderAddresses(of key: Key) -> [ServerAddress]? {
+        leaders[partitionIndex(of: key)].flatMap { addressesByNode[$0] }
+    }
 
-    mutating func note(leader: String, of key: Key) { leaders[index(of: key)] = nodes[leader] == nil ? nil : leader }
+    mutating func record(leader: String, of key: Key) {
+        leaders[partitionIndex(of: key)] = addressesByNode[leader] == nil ? nil : leader
+    }
 
-    mutating func take(node name: String, at address: ServerAddress) {
+    mutating func record(node name: String, at address: ServerAddress) {
         seedNodeNames[address] = name
-        rebuild(identifying: address)
+        rebuildAddressLists(identifying: address)
     }
 
     /// Adopts a controller's cluster map. Skips addresses that are malformed or would expose the token.
     /// - Returns: whether `map` is valid.
-    mutating func take(_ map: MapDocument, from address: ServerAddress, access: Access) -> Bool {
+    mutating func adoptMap(_ map: MapDocument, from address: ServerAddress, access: Access) -> Bool {
         let count = map.partitions.count
         guard 1...Slot.count ~= count, count.nonzeroBitCount == 1 else { return false }
         leaders = [:]
-        slotsPerLeader = Slot.count / count
+        slotsPerPartition = Slot.count / count
         for (index, partition) in map.partitions.enumerated() { leaders[index] = partition.leader }
-        discovered = [:]
+        discoveredAddressesByNode = [:]
         // Without a cluster ID, as in older releases, a discovered node could belong to another cluster.
         if discoversNodes, let id = map.clusterID.flatMap({ UInt64($0) }) {
             clusterID = String(id)
@@ -56,23 +61,27 @@ struct Topology: Sendable {
                 for case let text? in [node.address, node.publicURL] {
                     let found: ServerAddress
                     do { found = try ServerAddress(text, isEncrypted: address.isEncrypted) } catch { continue }
-                    guard access.mayBeSent(to: found), found.isEncrypted || !address.isEncrypted else { continue }
-                    discovered[node.name, default: []].append(found)
+                    guard access.canSendTokenSafely(to: found), found.isEncrypted || !address.isEncrypted else {
+                        continue
+                    }
+                    discoveredAddressesByNode[node.name, default: []].append(found)
                 }
             }
         }
-        rebuild(identifying: address)
+        rebuildAddressLists(identifying: address)
         return true
     }
 
-    private mutating func rebuild(identifying address: ServerAddress) {
-        identified.insert(address)
-        nodes = discovered
-        for (address, name) in seedNodeNames { nodes[name] = Self.unique([address] + nodes[name, default: []]) }
-        all = Self.unique(nodes.values.shuffled().flatMap { $0 } + seeds)
+    private mutating func rebuildAddressLists(identifying address: ServerAddress) {
+        identifiedSeeds.insert(address)
+        addressesByNode = discoveredAddressesByNode
+        for (address, name) in seedNodeNames {
+            addressesByNode[name] = Self.unique([address] + addressesByNode[name, default: []])
+        }
+        allAddresses = Self.unique(addressesByNode.values.shuffled().flatMap { $0 } + seeds)
     }
 
-    private func index(of key: Key) -> Int { Int(Slot(of: key).rawValue) / slotsPerLeader }
+    private func partitionIndex(of key: Key) -> Int { Int(Slot(of: key).rawValue) / slotsPerPartition }
 
     private static func unique(_ addresses: [ServerAddress]) -> [ServerAddress] {
         guard addresses.count > 1 else { return addresses }

@@ -74,6 +74,7 @@ private final class PendingBody: Sendable {
     func take() -> ByteBuffer? { body.locked { $0.take() } }
 }
 
+/// A delegate that collects the response, and records whether the request was sent.
 private final class TrackedRequest: HTTPClientResponseDelegate, Sendable {
     typealias Response = ServerResponse
 

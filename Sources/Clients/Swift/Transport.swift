@@ -13,7 +13,7 @@ package final class Transport: Sendable {
     package static let maximumResponseLength = 100 << 20
     /// The maximum time that a request waits for a connection. A running server accepts connections immediately, even
     /// if it is far away, so after this time another server is the better choice.
-    private static let maximumConnectWait: Duration = .seconds(2)
+    private static let maximumConnectTimeout: Duration = .seconds(2)
 
     package let access: Access
     private let pools: ConnectionPools
@@ -22,7 +22,7 @@ package final class Transport: Sendable {
     /// - Parameter traces: whether requests create tracing spans, which cost time even without a tracer.
     package init(_ access: Access, traces: Bool = true) {
         self.access = access
-        pools = ConnectionPools(tlsSettings: access.tlsSettings, traces: traces)
+        pools = ConnectionPools(tlsSettings: access.tlsSettings, isTracingEnabled: traces)
     }
 
     package enum Method: String, Sendable {
@@ -35,26 +35,27 @@ package final class Transport: Sendable {
     /// Sends one request and waits for the whole response, whatever its status.
     /// - Parameters:
     ///   - target: the path and query, already escaped.
-    ///   - limit: the timeout for the whole exchange.
+    ///   - timeout: the timeout for the whole exchange.
     ///   - onLines: called whenever a line of the body is complete. It may remove the bytes it has read from the body.
     /// - Throws: `TransportFailure` if there was no complete response.
     package func send(
         _ method: Method, _ target: String, to address: ServerAddress, headers: [(String, String)] = [],
-        body: [UInt8]? = nil, within limit: Duration, onLines: (@Sendable (inout ServerResponse) -> Void)? = nil
+        body: [UInt8]? = nil, within timeout: Duration, onLines: (@Sendable (inout ServerResponse) -> Void)? = nil
     ) async throws(TransportFailure) -> ServerResponse {
-        let deadline: NIODeadline = .now() + TimeAmount(limit)
+        let deadline: NIODeadline = .now() + TimeAmount(timeout)
         return try await retryingAfterCAChange { tls throws(TransportFailure) in
             let request: HTTPClient.Request
             do {
                 request = try HTTPClient.Request(
-                    url: address.url + target, method: HTTPMethod(rawValue: method.rawValue), headers: fields(headers),
+                    url: address.url + target, method: HTTPMethod(rawValue: method.rawValue),
+                    headers: authorizedHeaders(headers),
                     body: body.map { .byteBuffer(ByteBuffer(bytes: $0)) }, tlsConfiguration: tls)
             } catch {
                 throw TransportFailure(error)
             }
             // Stop waiting for a connection before the deadline, so that a write is known to be unsent.
             let connectDeadline: NIODeadline = min(
-                .now() + TimeAmount(Self.maximumConnectWait), deadline - TimeAmount(limit / 4))
+                .now() + TimeAmount(Self.maximumConnectTimeout), deadline - TimeAmount(timeout / 4))
             return try await pools.client(for: address)
                 .sendOnce(request, startingBy: connectDeadline, until: deadline, onLines: onLines)
         }
@@ -66,13 +67,13 @@ package final class Transport: Sendable {
     private func retryingAfterCAChange<Value>(
         _ request: (TLSConfiguration?) async throws(TransportFailure) -> Value
     ) async throws(TransportFailure) -> Value {
-        guard let file = access.authority else { return try await request(nil) }
-        let trust: AuthorityFile.Trust = file.trust()
+        guard let file = access.caFile else { return try await request(nil) }
+        let trust: CAFile.Trust = file.trust()
         do {
             return try await request(trust.generation == 0 ? nil : trust.configuration)
         } catch {
             guard error.isUntrusted, error.isUnsent else { throw error }
-            let latest: AuthorityFile.Trust = file.trust(forceCheck: true)
+            let latest: CAFile.Trust = file.trust(forceCheck: true)
             guard latest.generation != trust.generation else { throw error }
             return try await request(latest.configuration)
         }
@@ -89,18 +90,18 @@ package final class Transport: Sendable {
     ///   - heartbeatSeconds: the heartbeat interval that `target` requests; 1 by default. The stream ends if no data
     ///     arrives for two intervals plus 8 s.
     ///   - progress: whether a watch's heartbeats should report when the watch is lagging.
-    ///   - limit: the timeout for opening the stream.
+    ///   - timeout: the timeout for opening the stream.
     /// - Returns: the events, or the response that the server sent instead.
     package func events(
         _ target: String, from address: ServerAddress, headers: [(String, String)] = [], after id: String?,
-        heartbeatSeconds: Int? = nil, progress: Bool = false, within limit: Duration
+        heartbeatSeconds: Int? = nil, progress: Bool = false, within timeout: Duration
     ) async throws(TransportFailure) -> EventResponse {
         var headers = headers + [("accept", progress ? "text/event-stream;progress=true" : "text/event-stream")]
         if let id { headers.append(("last-event-id", id)) }
         var request = HTTPClientRequest(url: address.url + target)
-        request.headers = fields(headers)
+        request.headers = authorizedHeaders(headers)
         let client: HTTPClient = pools.client(for: address, heartbeatSeconds: heartbeatSeconds ?? 1)
-        let deadline: NIODeadline = .now() + TimeAmount(limit)
+        let deadline: NIODeadline = .now() + TimeAmount(timeout)
         return try await retryingAfterCAChange { tls throws(TransportFailure) in
             request.tlsConfiguration = tls
             do {
@@ -121,7 +122,7 @@ package final class Transport: Sendable {
         case response(ServerResponse)
     }
 
-    private func fields(_ headers: [(String, String)]) -> HTTPHeaders {
+    private func authorizedHeaders(_ headers: [(String, String)]) -> HTTPHeaders {
         var fields = HTTPHeaders(headers)
         if let token = access.token { fields.add(name: "authorization", value: "Bearer \(token)") }
         return fields

@@ -6,9 +6,9 @@ extension Substring {
             // Text that is copied from a web page can contain zero-width spaces.
             character.isWhitespace || character == "\u{200B}" || others.contains(character)
         }
-        var rest = self
-        while let first = rest.first, isPadding(first) { rest = rest.dropFirst() }
-        while let last = rest.last, isPadding(last) { rest = rest.dropLast() }
-        return String(rest)
+        var trimmed = self
+        while let first = trimmed.first, isPadding(first) { trimmed = trimmed.dropFirst() }
+        while let last = trimmed.last, isPadding(last) { trimmed = trimmed.dropLast() }
+        return String(trimmed)
     }
 }

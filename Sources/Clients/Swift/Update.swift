@@ -40,7 +40,7 @@ extension StoreClient {
                 guard error.kind == .conflict else { throw error }
             }
             // A random delay keeps clients that collided from colliding again.
-            guard await Attempts.wait(backoff * Double.random(in: 0...1)) else {
+            guard await RetryBudget.sleepUnlessCancelled(backoff * Double.random(in: 0...1)) else {
                 throw StoreError.cancellation(isWrite: true, isSent: false)
             }
             backoff = min(backoff * 2, .milliseconds(250))

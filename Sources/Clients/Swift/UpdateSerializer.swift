@@ -6,23 +6,24 @@ internal import Synchronization
 /// This is only an optimization, because compare-and-swap keeps updates correct. An update that gives up may therefore
 /// let the next update start early. The serializer holds one entry for each key that is being updated.
 final class UpdateSerializer: Sendable {
+    /// One update's place in its key's queue. Its stream has no elements, and finishes when the update ends.
     final class Turn: Sendable {
-        fileprivate let ended: AsyncStream<Never>
-        fileprivate let end: AsyncStream<Never>.Continuation
+        fileprivate let endSignal: AsyncStream<Never>
+        fileprivate let endContinuation: AsyncStream<Never>.Continuation
 
-        fileprivate init() { (ended, end) = AsyncStream.makeStream() }
+        fileprivate init() { (endSignal, endContinuation) = AsyncStream.makeStream() }
     }
 
-    private let last = Mutex<[String: Turn]>([:])
+    private let latestTurns = Mutex<[String: Turn]>([:])
 
     /// Waits until the key's previous update has ended, `deadline` has passed, or the task is cancelled. The caller
     /// must pass the result to `end` in every case.
     func begin(_ key: String, until deadline: ContinuousClock.Instant) async -> Turn {
         let turn = Turn()
-        guard let previous = last.locked({ $0.updateValue(turn, forKey: key) }) else { return turn }
+        guard let previous = latestTurns.locked({ $0.updateValue(turn, forKey: key) }) else { return turn }
         await withTaskGroup(of: Void.self) { group in
-            group.addTask { for await _ in previous.ended {} }
-            group.addTask { _ = await Attempts.wait(deadline - .now) }
+            group.addTask { for await _ in previous.endSignal {} }
+            group.addTask { _ = await RetryBudget.sleepUnlessCancelled(deadline - .now) }
             await group.next()
             group.cancelAll()
         }
@@ -30,7 +31,7 @@ final class UpdateSerializer: Sendable {
     }
 
     func end(_ turn: Turn, of key: String) {
-        last.locked { if $0[key] === turn { $0[key] = nil } }
-        turn.end.finish()
+        latestTurns.locked { if $0[key] === turn { $0[key] = nil } }
+        turn.endContinuation.finish()
     }
 }

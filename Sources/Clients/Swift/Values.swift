@@ -91,19 +91,19 @@ enum ValueCoding {
     }
 
     static func decode<Value: Decodable>(_ bytes: [UInt8], key: String) throws(StoreError) -> Value {
-        func mismatch(_ reason: String) -> StoreError {
+        func decodingError(_ reason: String) -> StoreError {
             StoreError(.invalid, "cannot decode the value of \"\(key)\" as \(Value.self): \(reason)", code: "bad_value")
         }
         if Value.self == [UInt8].self, let value = bytes as? Value { return value }
         if Value.self == Data.self, let value = Data(bytes) as? Value { return value }
         if Value.self == String.self {
             guard let text = String(validating: bytes, as: UTF8.self), let value = text as? Value else {
-                throw mismatch("it is not valid UTF-8; read it as bytes")
+                throw decodingError("it is not valid UTF-8; read it as bytes")
             }
             return value
         }
         do { return try JSONDecoder().decode(Value.self, from: Data(bytes)) } catch {
-            throw mismatch(reason(of: error))
+            throw decodingError(reason(of: error))
         }
     }
 

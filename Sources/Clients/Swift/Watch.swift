@@ -59,12 +59,12 @@ extension StoreClient {
     ///     old, the first event is a reset.
     ///   - values: whether changes include values.
     public func watch(_ prefix: String = "", after position: String? = nil, values: Bool = true) -> Watch {
-        Watch(connection, WatchTarget(text: prefix, isKey: false, values: values), after: position)
+        Watch(connection, WatchTarget(keyOrPrefix: prefix, isKey: false, includesValues: values), after: position)
     }
 
     /// Like `watch(_:after:values:)`, for exactly one key. It follows only that key's partition.
     public func watch(key: String, after position: String? = nil, values: Bool = true) -> Watch {
-        Watch(connection, WatchTarget(text: key, isKey: true, values: values), after: position)
+        Watch(connection, WatchTarget(keyOrPrefix: key, isKey: true, includesValues: values), after: position)
     }
 
     /// Like `watch(_:after:values:)`, with fewer heartbeats, which makes an idle watch cheaper.
@@ -75,12 +75,15 @@ extension StoreClient {
         -> Watch
     {
         Watch(
-            connection, WatchTarget(text: prefix, isKey: false, values: values, heartbeat: heartbeat), after: position)
+            connection, WatchTarget(keyOrPrefix: prefix, isKey: false, includesValues: values, heartbeat: heartbeat),
+            after: position)
     }
 
     /// Like `watch(_:after:values:heartbeat:)`, for exactly one key.
     public func watch(key: String, after position: String? = nil, values: Bool = true, heartbeat: Duration) -> Watch {
-        Watch(connection, WatchTarget(text: key, isKey: true, values: values, heartbeat: heartbeat), after: position)
+        Watch(
+            connection, WatchTarget(keyOrPrefix: key, isKey: true, includesValues: values, heartbeat: heartbeat),
+            after: position)
     }
 }
 
@@ -99,7 +102,7 @@ public final class Watch: AsyncSequence, Sendable {
     private struct Positions {
         var position: String?
         /// The position after the event that the reader has received, but may not have processed yet.
-        var next: String?
+        var pendingPosition: String?
     }
 
     private let connection: any StoreConnection
@@ -109,7 +112,7 @@ public final class Watch: AsyncSequence, Sendable {
     init(_ connection: any StoreConnection, _ target: WatchTarget, after position: String?) {
         self.connection = connection
         self.target = target
-        positions = Mutex(Positions(position: position, next: position))
+        positions = Mutex(Positions(position: position, pendingPosition: position))
     }
 
     /// The position at which another watch can resume, with `StoreClient.watch(after:)`.
@@ -122,15 +125,15 @@ public final class Watch: AsyncSequence, Sendable {
 
     public struct AsyncIterator: AsyncIteratorProtocol {
         let watch: Watch
-        private var events: (any WatchSource)?
-        private var hasBegun = false
+        private var source: (any WatchSource)?
+        private var hasConnected = false
 
         init(watch: Watch) { self.watch = watch }
 
         /// Waits for the next event. Returns `nil` when the task is cancelled.
         public mutating func next() async throws(StoreError) -> WatchEvent? {
-            watch.positions.locked { $0.position = $0.next }
-            return try await next(converting: watch.take)
+            watch.positions.locked { $0.position = $0.pendingPosition }
+            return try await next(converting: watch.makeEvent)
         }
 
         /// Returns the next item without the cost of decoding its data. The watch's position does not advance.
@@ -141,20 +144,20 @@ public final class Watch: AsyncSequence, Sendable {
         private mutating func next<Event>(
             converting convert: (WatchItem) throws(StoreError) -> Event?
         ) async throws(StoreError) -> Event? {
-            var attempts = Attempts(within: watch.connection.timeout)
+            var attempts = RetryBudget(within: watch.connection.timeout)
             while !Task.isCancelled {
                 do throws(StoreError) {
                     while let event = try await read(attempts) {
                         attempts.restartTimeout()
                         if let converted = try convert(event) { return converted }
                     }
-                    events = nil  // The server is shutting down.
+                    source = nil  // The server is shutting down.
                     _ = await attempts.backoffIgnoringDeadline()
                 } catch {
-                    events = nil
+                    source = nil
                     if Task.isCancelled { return nil }
                     guard error.isRetryable else { throw error }
-                    let shouldRetry = hasBegun ? await attempts.backoffIgnoringDeadline() : await attempts.backoff()
+                    let shouldRetry = hasConnected ? await attempts.backoffIgnoringDeadline() : await attempts.backoff()
                     guard shouldRetry || Task.isCancelled else { throw error }
                 }
             }
@@ -162,27 +165,28 @@ public final class Watch: AsyncSequence, Sendable {
         }
 
         /// Reads the next item, and connects first if necessary. Returns `nil` when the server has ended the stream.
-        private mutating func read(_ attempts: Attempts) async throws(StoreError) -> WatchItem? {
+        private mutating func read(_ attempts: RetryBudget) async throws(StoreError) -> WatchItem? {
             var stream: any WatchSource
-            if let events {
-                stream = events
+            if let source {
+                stream = source
             } else {
-                stream = try await watch.connect(hasBegun ? Attempts(within: watch.connection.timeout) : attempts)
-                hasBegun = true
+                stream = try await watch.connect(
+                    hasConnected ? RetryBudget(within: watch.connection.timeout) : attempts)
+                hasConnected = true
             }
-            events = nil
+            source = nil
             let item = try await stream.next()
-            events = stream
+            source = stream
             return item
         }
     }
 
-    private func connect(_ attempts: Attempts) async throws(StoreError) -> any WatchSource {
-        let after = position
+    private func connect(_ attempts: RetryBudget) async throws(StoreError) -> any WatchSource {
+        let resumePosition = position
         do {
-            return try await connection.watch(target, after: after, attempts)
+            return try await connection.watch(target, after: resumePosition, attempts)
         } catch {
-            guard error.code == "bad_event_id", after != nil else { throw error }
+            guard error.code == "bad_event_id", resumePosition != nil else { throw error }
             // The store no longer knows this position. Without a position, the first event is a reset.
             positions.locked { $0 = Positions() }
             throw StoreError(.unavailable, "the watch is restarting")
@@ -190,10 +194,10 @@ public final class Watch: AsyncSequence, Sendable {
     }
 
     /// Records the item's position, and converts the item to an event for the reader. Returns `nil` for a heartbeat.
-    private func take(_ item: WatchItem) throws(StoreError) -> WatchEvent? {
+    private func makeEvent(_ item: WatchItem) throws(StoreError) -> WatchEvent? {
         switch item {
         case .reset(let position):
-            positions.locked { $0.next = position ?? $0.position }
+            positions.locked { $0.pendingPosition = position ?? $0.position }
             return .reset
         case .change(_, let decode):
             guard let change = decode() else {
@@ -201,7 +205,7 @@ public final class Watch: AsyncSequence, Sendable {
             }
             return .change(change)
         case .heartbeat(let position, _):
-            if let position { positions.locked { $0 = Positions(position: position, next: position) } }
+            if let position { positions.locked { $0 = Positions(position: position, pendingPosition: position) } }
             return nil
         }
     }

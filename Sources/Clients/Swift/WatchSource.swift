@@ -1,9 +1,9 @@
 /// The keys that a watch follows.
 package struct WatchTarget: Sendable {
     /// A key or a prefix.
-    package let text: String
+    package let keyOrPrefix: String
     package let isKey: Bool
-    package let values: Bool
+    package let includesValues: Bool
     /// The heartbeat interval; `nil` for the server's default.
     package var heartbeat: Duration?
     /// Whether heartbeats must report when the stream is lagging.

@@ -8,7 +8,7 @@ package struct BackendCheck {
     private let isLocal: (NetworkAddress) -> Bool
     private let factories: [BackendFactory]
     private var errors = ProblemLog()
-    private var unverified = ProblemLog()
+    private var warnings = ProblemLog()
 
     /// Loads a configuration as `ClusterConfiguration.load` does, and checks every backend. This loads the libraries of
     /// plugins.
@@ -28,7 +28,7 @@ package struct BackendCheck {
             }
             return check.errors.problems
         }
-        let warnings = check.unverified.problems
+        let warnings = check.warnings.problems
         return (configuration, warnings.isEmpty ? nil : ConfigurationProblems(source: source, problems: warnings))
     }
 
@@ -44,7 +44,7 @@ package struct BackendCheck {
         } catch {
             let message = error.message + (error.cause.isEmpty ? "" : " (\(error.cause))")
             if let address = server.advertise?.value, !isLocal(address) {
-                unverified.report(
+                warnings.report(
                     backend.library ?? type, "warning: run this check on \(address.host) too, because here: \(message)")
             } else {
                 errors.report(backend.library ?? type, message)

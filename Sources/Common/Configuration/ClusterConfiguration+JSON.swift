@@ -8,15 +8,15 @@ extension ClusterConfiguration {
     /// Like `json`, but masks the secret options of these backends, for printing. This loads the libraries of plugins.
     package func json(hidingSecretsOf backends: [BackendFactory]) -> String {
         JSONNode.Value.members([
-            ("cluster", cluster),
-            ("controller", controller?.value(backends) ?? .members([("embedded", .boolean(true))])),
-            ("nodes", .list(nodes.map { $0.value(backends) })),
+            ("cluster", clusterJSON),
+            ("controller", controller?.jsonValue(backends) ?? .members([("embedded", .boolean(true))])),
+            ("nodes", .list(nodes.map { $0.jsonValue(backends) })),
         ]).printed() + "\n"
     }
 
-    private var cluster: JSONNode.Value { cluster(allowingBootstrap: allowBootstrap) }
+    private var clusterJSON: JSONNode.Value { clusterJSON(allowingBootstrap: allowBootstrap) }
 
-    func cluster(allowingBootstrap allowBootstrap: Bool) -> JSONNode.Value {
+    func clusterJSON(allowingBootstrap allowBootstrap: Bool) -> JSONNode.Value {
         let security = securityDirectory.map { [("security_folder", JSONNode.Value.string($0))] } ?? []
         // Omit newer settings that have their default values, because joining nodes inherit this object, and older
         // releases reject unknown keys.
@@ -46,19 +46,19 @@ extension ClusterConfiguration {
 }
 
 extension ControllerConfiguration {
-    fileprivate func value(_ backends: [BackendFactory]) -> JSONNode.Value {
+    fileprivate func jsonValue(_ backends: [BackendFactory]) -> JSONNode.Value {
         .members([
             ("listen", .string(listen.description)),
             ("advertise", .string(advertise.description)),
             ("public_url", .string(publicURL)),
-            ("backend", backend.value(backends)),
-            ("log", log.value),
+            ("backend", backend.jsonValue(backends)),
+            ("log", log.jsonValue),
         ])
     }
 }
 
 extension NodeConfiguration {
-    fileprivate func value(_ backends: [BackendFactory]) -> JSONNode.Value {
+    fileprivate func jsonValue(_ backends: [BackendFactory]) -> JSONNode.Value {
         var members: [(String, JSONNode.Value)] = [
             ("name", .string(name)),
             ("listen", .string(listen.description)),
@@ -74,19 +74,19 @@ extension NodeConfiguration {
                 ("control_url", .string(control.publicURL)),
             ]
         }
-        if !redis.isEmpty { members.append(("redis", .list(redis.map(\.value)))) }
+        if !redis.isEmpty { members.append(("redis", .list(redis.map(\.jsonValue)))) }
         if !zone.isEmpty { members.append(("zone", .string(zone))) }
         if let httpThreads { members.append(("http_threads", .int(httpThreads))) }
         members += [
-            ("weight", .integer(Int64(weight))), ("backend", backend.value(backends)), ("limits", limits.value),
-            ("log", log.value),
+            ("weight", .integer(Int64(weight))), ("backend", backend.jsonValue(backends)), ("limits", limits.jsonValue),
+            ("log", log.jsonValue),
         ]
         return .members(members)
     }
 }
 
 extension RedisConfiguration {
-    fileprivate var value: JSONNode.Value {
+    fileprivate var jsonValue: JSONNode.Value {
         .members([
             ("listen", .string(listen.description)), ("advertise", .string(advertise.description)),
             ("database", .string(database)), ("timeout_ms", .milliseconds(timeout)),
@@ -97,7 +97,7 @@ extension RedisConfiguration {
 extension BackendConfiguration {
     /// The names of the options whose values must be masked. They include the options that a plugin rejects, because
     /// such an option may be a secret with a misspelled name.
-    private func secrets(of factory: BackendFactory) -> Set<String> {
+    private func secretNames(of factory: BackendFactory) -> Set<String> {
         let declared: Set<String> = factory.secretNames(among: options)
         guard library != nil, options.count > 1, let description = try? factory.describe(options) else {
             return declared
@@ -105,10 +105,10 @@ extension BackendConfiguration {
         return declared.union(factory.rejectedOptions(options, description).map(\.name))
     }
 
-    fileprivate func value(_ backends: [BackendFactory]) -> JSONNode.Value {
-        let secrets: Set<String> = backends.first { $0.type == type }.map(secrets) ?? []
-        let shown = options.masking(secrets).filter { library == nil || $0.key != BackendFactory.libraryOption }
-        let options = shown.sorted { $0.key < $1.key }.map { name, option -> (String, JSONNode.Value) in
+    fileprivate func jsonValue(_ backends: [BackendFactory]) -> JSONNode.Value {
+        let secrets: Set<String> = backends.first { $0.type == type }.map(secretNames) ?? []
+        let maskedOptions = options.masking(secrets).filter { library == nil || $0.key != BackendFactory.libraryOption }
+        let options = maskedOptions.sorted { $0.key < $1.key }.map { name, option -> (String, JSONNode.Value) in
             switch option {
             case .string(let value): (name, .string(value))
             case .integer(let value): (name, .integer(value))
@@ -124,7 +124,7 @@ extension BackendConfiguration {
 }
 
 extension LimitsConfiguration {
-    fileprivate var value: JSONNode.Value {
+    fileprivate var jsonValue: JSONNode.Value {
         var members: [(String, JSONNode.Value)] = [
             ("max_value_bytes", .int(maxValueBytes)),
             ("max_redis_value_bytes", .int(maxRedisValueBytes)),
@@ -146,7 +146,7 @@ extension LimitsConfiguration {
 }
 
 extension LogConfiguration {
-    fileprivate var value: JSONNode.Value {
+    fileprivate var jsonValue: JSONNode.Value {
         .members([("level", .string(level.rawValue)), ("format", .string(format.rawValue))])
     }
 }

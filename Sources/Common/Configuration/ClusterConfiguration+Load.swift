@@ -17,10 +17,10 @@ extension ClusterConfiguration {
     }
 
     /// Implements the public `load`.
-    /// - Parameter furtherProblems: an additional check, whose problems are reported together with all other problems.
+    /// - Parameter additionalCheck: an additional check, whose problems are reported together with all other problems.
     static func load(
         text: String, source: String, overrides: Overrides, knownBackends: [BackendFactory],
-        furtherProblems: (ClusterDraft) -> [ConfigurationProblem]
+        additionalCheck: (ClusterDraft) -> [ConfigurationProblem]
     ) throws(ConfigurationProblems) -> ClusterConfiguration {
         var problems = ProblemLog()
         problems.add(overrides.problems)
@@ -32,20 +32,20 @@ extension ClusterConfiguration {
             throw ConfigurationProblems(source: source, problems: problems.problems)
         }
         overrides.apply(to: &root, &problems)
-        return try check(
-            root, source: source, knownBackends: knownBackends, problems: problems, furtherProblems: furtherProblems)
+        return try validate(
+            root, source: source, knownBackends: knownBackends, problems: problems, additionalCheck: additionalCheck)
     }
 
     /// Validates a JSON tree from any source.
     /// - Parameter problems: the problems found so far.
-    static func check(
+    static func validate(
         _ root: JSONNode, source: String, knownBackends: [BackendFactory], problems: ProblemLog = ProblemLog(),
-        furtherProblems: (ClusterDraft) -> [ConfigurationProblem] = { _ in [] }
+        additionalCheck: (ClusterDraft) -> [ConfigurationProblem] = { _ in [] }
     ) throws(ConfigurationProblems) -> ClusterConfiguration {
         var problems = problems
         let draft = ClusterDraft(root, factories: knownBackends, &problems)
         draft.checkRelations(&problems)
-        problems.add(furtherProblems(draft))
+        problems.add(additionalCheck(draft))
         guard problems.problems.isEmpty, let configuration = draft.value else {
             throw ConfigurationProblems(source: source, problems: problems.problems)
         }

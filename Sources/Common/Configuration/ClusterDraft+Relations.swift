@@ -1,9 +1,9 @@
 /// Checks of constraints that involve more than one setting.
 extension ClusterDraft {
     func checkRelations(_ problems: inout ProblemLog) {
-        checkTimes(&problems)
-        checkNetwork(&problems)
-        checkNames(&problems)
+        checkFailureTimeout(&problems)
+        checkInsecureListeners(&problems)
+        checkUniqueNames(&problems)
         checkAddresses(&problems)
         checkDirectories(&problems)
         checkZones(&problems)
@@ -16,7 +16,7 @@ extension ClusterDraft {
         }
     }
 
-    private func checkTimes(_ problems: inout ProblemLog) {
+    private func checkFailureTimeout(_ problems: inout ProblemLog) {
         guard let heartbeat, let failAfter, failAfter.value <= 2 * heartbeat.value else { return }
         problems.report(
             failAfter,
@@ -24,7 +24,7 @@ extension ClusterDraft {
                 + "or one late heartbeat would count as a failure")
     }
 
-    private func checkNetwork(_ problems: inout ProblemLog) {
+    private func checkInsecureListeners(_ problems: inout ProblemLog) {
         guard let allowInsecureNetwork, !allowInsecureNetwork.value, securityDirectory == nil else { return }
         for listener in listeners where !listener.address.value.isLoopback {
             problems.report(
@@ -37,7 +37,7 @@ extension ClusterDraft {
         }
     }
 
-    private func checkNames(_ problems: inout ProblemLog) {
+    private func checkUniqueNames(_ problems: inout ProblemLog) {
         var seen: [String: String] = [:]
         for name in nodes.compactMap(\.name) {
             if let first = seen[name.value] {
@@ -52,29 +52,29 @@ extension ClusterDraft {
     /// each machine. Processes that advertise the same host are assumed to share a machine.
     private func checkAddresses(_ problems: inout ProblemLog) {
         var seen: [Located<NetworkAddress>] = []
-        for address in advertised {
+        for address in advertisedAddresses {
             if let first = seen.first(where: { $0.value.collides(with: address.value) }) {
                 problems.report(address, "the address \(address.value) is already used at \(first.path)")
             } else {
                 seen.append(address)
             }
         }
-        var taken: [Listener] = []
+        var earlierListeners: [Listener] = []
         for listener in listeners {
-            let first = taken.first {
+            let first = earlierListeners.first {
                 $0.machine == listener.machine && $0.address.value.collides(with: listener.address.value)
             }
-            taken.append(listener)
+            earlierListeners.append(listener)
             // If the advertised addresses collide too, as they do by default, the loop above has reported the
             // collision.
-            guard let first, !isReportedAsAdvertised(listener, first) else { continue }
+            guard let first, !advertisedAddressesCollide(listener, first) else { continue }
             problems.report(
                 listener.address,
                 "\(listener.address.value) is already taken on this machine by \(first.address.path)")
         }
     }
 
-    private func isReportedAsAdvertised(_ one: Listener, _ other: Listener) -> Bool {
+    private func advertisedAddressesCollide(_ one: Listener, _ other: Listener) -> Bool {
         guard let left = one.advertised?.value, let right = other.advertised?.value else { return false }
         return left.collides(with: right)
     }
@@ -83,8 +83,8 @@ extension ClusterDraft {
     private func checkDirectories(_ problems: inout ProblemLog) {
         var seen: [(path: Located<String>, parts: [Substring], machine: String)] = []
         for server in servers {
-            guard let path = server.backend.path, let machine = server.advertise?.value.machine else { continue }
-            let parts = ClusterDraft.parts(of: path.value)
+            guard let path = server.backend.path, let machine = server.advertise?.value.machineName else { continue }
+            let parts = ClusterDraft.pathComponents(of: path.value)
             for other in seen where other.machine == machine {
                 if parts == other.parts {
                     problems.report(
@@ -105,7 +105,7 @@ extension ClusterDraft {
     /// The components of a path, without `.` and repeated slashes, and with `..` resolved lexically where possible. An
     /// absolute path starts with an empty component. Symbolic links are not followed; the lock in the data directory
     /// detects conflicts that arise through links.
-    private static func parts(of path: String) -> [Substring] {
+    private static func pathComponents(of path: String) -> [Substring] {
         var parts: [Substring] = path.hasPrefix("/") ? [""] : []
         for part in path.split(separator: "/") where part != "." {
             if part == "..", let last = parts.last, last != "..", last != "" {
@@ -127,7 +127,7 @@ extension ClusterDraft {
 
     private var servers: [ServerDraft] { [controller].compactMap { $0 } + nodes.map(\.server) }
 
-    private var advertised: [Located<NetworkAddress>] {
+    private var advertisedAddresses: [Located<NetworkAddress>] {
         [controller?.advertise].compactMap { $0 }
             + nodes.flatMap { node in
                 [node.server.advertise, node.peerAdvertise, node.control.advertise].compactMap { $0 }
@@ -137,7 +137,7 @@ extension ClusterDraft {
 
     private var listeners: [Listener] {
         func listener(_ address: Located<NetworkAddress>?, _ advertised: Located<NetworkAddress>?) -> Listener? {
-            address.map { Listener(address: $0, advertised: advertised, machine: advertised?.value.machine) }
+            address.map { Listener(address: $0, advertised: advertised, machine: advertised?.value.machineName) }
         }
         return [listener(controller?.listen, controller?.advertise)].compactMap { $0 }
             + nodes.flatMap { node in
@@ -150,7 +150,8 @@ extension ClusterDraft {
                     + node.redis.compactMap { redis in
                         redis.listen.map {
                             Listener(
-                                address: $0, advertised: redis.advertise, machine: node.server.advertise?.value.machine)
+                                address: $0, advertised: redis.advertise,
+                                machine: node.server.advertise?.value.machineName)
                         }
                     }
             }

@@ -18,7 +18,7 @@ struct ClusterDraft {
     private(set) var isolateZones: Located<Bool>?
     private(set) var hosts: [String]?
     private(set) var controller: ServerDraft?
-    private var isEmbedded = false
+    private var hasEmbeddedController = false
     private(set) var nodes: [NodeDraft] = []
     private(set) var nodeCount: Int?
 
@@ -37,16 +37,17 @@ struct ClusterDraft {
     static let maximumNodes = 256
 
     init(_ root: JSONNode, factories: [BackendFactory], _ problems: inout ProblemLog) {
-        guard let root = Fields(root, path: "$", known: ClusterDraft.rootKeys, log: &problems) else { return }
-        let nodeList = ClusterDraft.nodeList(root, &problems)
+        guard let root = Fields(root, path: "$", knownNames: ClusterDraft.rootKeys, log: &problems) else { return }
+        let nodeList = ClusterDraft.readNodeList(root, &problems)
         nodeCount = nodeList?.count
         readCluster(root, &problems)
         readController(root, factories: factories, &problems)
         for (index, node) in (nodeList ?? []).enumerated() {
-            guard let fields = Fields(node, path: "$.nodes[\(index)]", known: NodeDraft.keys, log: &problems) else {
+            guard let fields = Fields(node, path: "$.nodes[\(index)]", knownNames: NodeDraft.keys, log: &problems)
+            else {
                 continue
             }
-            if isEmbedded, fields.node("control_listen") == nil {
+            if hasEmbeddedController, fields.jsonNode("control_listen") == nil {
                 problems.report(
                     fields.path(of: "control_listen"),
                     "is required with an embedded controller; specify the HOST:PORT for the console and the admin API",
@@ -61,7 +62,7 @@ struct ClusterDraft {
         guard let name, let partitions, let policy, let heartbeat, let failAfter, let replaceAfter, let bootstrapWait,
             let allowInsecureNetwork, let allowVolatileStorage, let verifyReads, let allowBootstrap, let isolateZones,
             let hosts,
-            isEmbedded || controller?.controller != nil
+            hasEmbeddedController || controller?.controllerConfiguration != nil
         else { return nil }
         let nodes = nodes.compactMap(\.value)
         guard nodes.count == nodeCount else { return nil }
@@ -71,20 +72,20 @@ struct ClusterDraft {
             bootstrapWait: .milliseconds(bootstrapWait.value), allowInsecureNetwork: allowInsecureNetwork.value,
             securityDirectory: securityDirectory?.value, allowVolatileStorage: allowVolatileStorage.value,
             verifyReads: verifyReads.value, allowBootstrap: allowBootstrap.value, isolateZones: isolateZones.value,
-            hosts: hosts, controller: controller?.controller, nodes: nodes)
+            hosts: hosts, controller: controller?.controllerConfiguration, nodes: nodes)
     }
 
     private mutating func readController(_ root: Fields, factories: [BackendFactory], _ problems: inout ProblemLog) {
-        guard let fields = root.object("controller", known: Self.controllerKeys, required: true, &problems),
+        guard let fields = root.object("controller", knownNames: Self.controllerKeys, required: true, &problems),
             let embedded = fields.boolean("embedded", default: false, &problems)
         else { return }
-        isEmbedded = embedded.value
-        guard isEmbedded else {
+        hasEmbeddedController = embedded.value
+        guard hasEmbeddedController else {
             controller = ServerDraft(fields, scheme: scheme, factories: factories, &problems)
             return
         }
         for key in ServerDraft.keys {
-            guard let node = fields.node(key) else { continue }
+            guard let node = fields.jsonNode(key) else { continue }
             problems.report(
                 fields.path(of: key), "does not apply to an embedded controller, which runs in the nodes; remove it",
                 at: node.origin)
@@ -94,10 +95,10 @@ struct ClusterDraft {
     /// The scheme of default URLs.
     private var scheme: String { securityDirectory == nil ? "http" : "https" }
 
-    private static func nodeList(_ root: Fields, _ problems: inout ProblemLog) -> [JSONNode]? {
+    private static func readNodeList(_ root: Fields, _ problems: inout ProblemLog) -> [JSONNode]? {
         guard let node = root.required("nodes", &problems) else { return nil }
         guard case .array(let list) = node.value else {
-            problems.report("$.nodes", "expected an array, found \(node.kind)", at: node.origin)
+            problems.report("$.nodes", "expected an array, found \(node.typeDescription)", at: node.origin)
             return nil
         }
         guard 1...maximumNodes ~= list.count else {
@@ -109,8 +110,8 @@ struct ClusterDraft {
 
     private mutating func readCluster(_ root: Fields, _ problems: inout ProblemLog) {
         let keys = ClusterDraft.clusterKeys
-        guard let fields = root.object("cluster", known: keys, required: true, &problems) else { return }
-        name = ClusterDraft.name(fields, &problems)
+        guard let fields = root.object("cluster", knownNames: keys, required: true, &problems) else { return }
+        name = ClusterDraft.readName(fields, &problems)
         partitions = fields.integer("partitions", in: 1...Slot.count, default: 64, &problems)
         if let count = partitions, count.value & (count.value - 1) != 0 {
             problems.report(count, "\(count.value) is not a power of two from 1 to \(Slot.count), such as 64")
@@ -129,7 +130,7 @@ struct ClusterDraft {
         verifyReads = fields.boolean("verify_reads", default: true, &problems)
         allowBootstrap = fields.boolean("allow_bootstrap", default: true, &problems)
         isolateZones = fields.boolean("isolate_zones", default: false, &problems)
-        hosts = ClusterDraft.hosts(fields, &problems)
+        hosts = ClusterDraft.readHosts(fields, &problems)
     }
 
     /// Reads the replication policy. The default is three replicas with majority quorums, even if the file has fewer
@@ -137,12 +138,14 @@ struct ClusterDraft {
     /// nodes in the file.
     private mutating func readReplication(_ cluster: Fields, _ problems: inout ProblemLog) {
         let keys = ClusterDraft.replicationKeys
-        guard let fields = cluster.object("replication", known: keys, &problems) else { return }
+        guard let fields = cluster.object("replication", knownNames: keys, &problems) else { return }
         // Accept any integer here: `ReplicationPolicy` validates the numbers, with messages that relate them to each
         // other.
         let anyNumber = Int.min...Int.max
-        let standard = ReplicationPolicy.standard.replicas
-        let defaultReplicas = cluster.node("replication") == nil ? standard : min(standard, nodeCount ?? .max)
+        let defaultPolicyReplicas = ReplicationPolicy.standard.replicas
+        let defaultReplicas =
+            cluster.jsonNode("replication") == nil
+            ? defaultPolicyReplicas : min(defaultPolicyReplicas, nodeCount ?? .max)
         let replicas = fields.integer("replicas", in: anyNumber, default: defaultReplicas, &problems)
         let majority = (replicas?.value ?? defaultReplicas) / 2 + 1
         let write = fields.integer("write_quorum", in: anyNumber, default: majority, &problems)
@@ -160,11 +163,11 @@ struct ClusterDraft {
     }
 
     /// Reads `hosts`. Returns an empty array if the field is absent, and `nil` if a problem was reported.
-    private static func hosts(_ fields: Fields, _ problems: inout ProblemLog) -> [String]? {
-        guard let node = fields.node("hosts") else { return [] }
+    private static func readHosts(_ fields: Fields, _ problems: inout ProblemLog) -> [String]? {
+        guard let node = fields.jsonNode("hosts") else { return [] }
         let path = fields.path(of: "hosts")
         guard case .array(let list) = node.value else {
-            problems.report(path, "expected an array, found \(node.kind)", at: node.origin)
+            problems.report(path, "expected an array, found \(node.typeDescription)", at: node.origin)
             return nil
         }
         guard list.count <= maximumHosts else {
@@ -185,15 +188,15 @@ struct ClusterDraft {
     }
 
     /// Reads the required `name`. The name must be a valid DNS label, so that it can also name a container or machine.
-    static func name(_ fields: Fields, _ problems: inout ProblemLog) -> Located<String>? {
+    static func readName(_ fields: Fields, _ problems: inout ProblemLog) -> Located<String>? {
         guard fields.required("name", &problems) != nil else { return nil }
         let expected = "1 to 63 characters of a-z 0-9 -, with a letter or digit at both ends"
         return fields.parsed("name", expected: expected, &problems) { text in
-            let isPlain = text.utf8.allSatisfy { byte in
+            let hasValidCharacters = text.utf8.allSatisfy { byte in
                 UInt8(ascii: "a")...UInt8(ascii: "z") ~= byte || UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte
                     || byte == UInt8(ascii: "-")
             }
-            return isPlain && 1...63 ~= text.utf8.count && text.first != "-" && text.last != "-" ? text : nil
+            return hasValidCharacters && 1...63 ~= text.utf8.count && text.first != "-" && text.last != "-" ? text : nil
         }
     }
 }

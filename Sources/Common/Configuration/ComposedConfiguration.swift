@@ -28,7 +28,7 @@ package struct ComposedConfiguration {
 
     /// Converts strings to numbers and Booleans where a setting requires that type, because environment variables hold
     /// only text.
-    package mutating func parseText(knownBackends: [BackendFactory]) {
+    package mutating func convertStringValues(knownBackends: [BackendFactory]) {
         var log = ProblemLog()
         _ = ClusterDraft(tree, factories: knownBackends, &log)
         root.replaceStrings(with: log.quotedValues)
@@ -41,7 +41,7 @@ package struct ComposedConfiguration {
     /// Validates the configuration and returns it.
     /// - Throws: every problem, as `ClusterConfiguration.load` does.
     package func load(knownBackends: [BackendFactory]) throws(ConfigurationProblems) -> ClusterConfiguration {
-        try ClusterConfiguration.check(tree, source: "the configuration", knownBackends: knownBackends)
+        try ClusterConfiguration.validate(tree, source: "the configuration", knownBackends: knownBackends)
     }
 
     private var tree: JSONNode {

@@ -7,13 +7,13 @@ extension ClusterConfiguration {
     public static func load(
         path: String, overrides: Overrides = Overrides(), knownBackends: [BackendFactory]
     ) throws(ConfigurationProblems) -> ClusterConfiguration {
-        try load(text: text(ofFile: path), source: path, overrides: overrides, knownBackends: knownBackends)
+        try load(text: readText(ofFile: path), source: path, overrides: overrides, knownBackends: knownBackends)
     }
 
     /// Reads a configuration file without parsing it. Blocks.
-    package static func text(ofFile path: String) throws(ConfigurationProblems) -> String {
+    package static func readText(ofFile path: String) throws(ConfigurationProblems) -> String {
         do throws(FileReadError) {
-            return try readText(path)
+            return try readUTF8(path)
         } catch {
             let problem = ConfigurationProblem(path: "", message: error.message, origin: nil)
             throw ConfigurationProblems(source: path, problems: [problem])
@@ -26,7 +26,7 @@ extension ClusterConfiguration {
 
     /// Reads the file as UTF-8. Stops once the file exceeds the limit of `JSONReader`, which then rejects the text as
     /// too large.
-    private static func readText(_ path: String) throws(FileReadError) -> String {
+    private static func readUTF8(_ path: String) throws(FileReadError) -> String {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw FileReadError(message: "cannot open the file: \(systemMessage(errno))") }
         defer { _ = close(descriptor) }

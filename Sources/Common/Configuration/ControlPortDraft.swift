@@ -11,13 +11,15 @@ struct ControlPortDraft {
     /// - Parameter node: the node's advertised address. If the control port listens on a wildcard address, it
     ///   advertises this address's host by default.
     init(_ fields: Fields, node: NetworkAddress?, scheme: String, _ problems: inout ProblemLog) {
-        guard Self.keys.contains(where: { fields.node($0) != nil }) else { return }
-        listen = ServerDraft.listenAddress("control_listen", fields, &problems)
-        var reachable = listen
-        if let listen, listen.value.isWildcard, let node { reachable?.value = node.with(port: listen.value.port) }
-        advertise = ServerDraft.advertisedAddress(
-            "control_advertise", for: reachable, "control_listen", fields, &problems)
-        publicURL = ServerDraft.url("control_url", for: advertise, scheme: scheme, fields, &problems)
+        guard Self.keys.contains(where: { fields.jsonNode($0) != nil }) else { return }
+        listen = ServerDraft.readListenAddress("control_listen", fields, &problems)
+        var defaultAdvertised = listen
+        if let listen, listen.value.isWildcard, let node {
+            defaultAdvertised?.value = node.with(port: listen.value.port)
+        }
+        advertise = ServerDraft.readAdvertisedAddress(
+            "control_advertise", for: defaultAdvertised, "control_listen", fields, &problems)
+        publicURL = ServerDraft.readURL("control_url", for: advertise, scheme: scheme, fields, &problems)
     }
 
     var value: ControlPortConfiguration? {

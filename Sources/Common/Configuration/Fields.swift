@@ -24,10 +24,10 @@ struct Fields {
 
     /// Collects the fields of `node`, and reports unknown and duplicate names. Returns `nil` if `node` is not an
     /// object.
-    init?(_ node: JSONNode, path: String, known: [String], log: inout ProblemLog) {
+    init?(_ node: JSONNode, path: String, knownNames: [String], log: inout ProblemLog) {
         self.init(absentAt: path, origin: node.origin)
         guard case .object(let list) = node.value else {
-            log.report(path, "expected an object, found \(node.kind)", at: node.origin)
+            log.report(path, "expected an object, found \(node.typeDescription)", at: node.origin)
             return nil
         }
         for member in list {
@@ -35,9 +35,9 @@ struct Fields {
                 log.report(self.path(of: member.name), "duplicate key", at: member.origin)
             } else {
                 members[member.name] = member.node
-                guard !known.contains(member.name) else { continue }
+                guard !knownNames.contains(member.name) else { continue }
                 log.report(
-                    self.path(of: member.name), "unknown key; \(suggestion(for: member.name, among: known))",
+                    self.path(of: member.name), "unknown key; \(suggestion(for: member.name, among: knownNames))",
                     at: member.origin)
             }
         }
@@ -47,17 +47,17 @@ struct Fields {
     var names: [String] { members.keys.sorted() }
 
     func path(of name: String) -> String {
-        let isPlain =
+        let isIdentifier =
             !name.isEmpty
             && name.utf8.allSatisfy { byte in
                 UInt8(ascii: "a")...UInt8(ascii: "z") ~= byte || UInt8(ascii: "A")...UInt8(ascii: "Z") ~= byte
                     || UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte || byte == UInt8(ascii: "_")
                     || byte == UInt8(ascii: "$")
             }
-        return isPlain && name.utf8.count <= 64 ? "\(path).\(name)" : "\(path)[\(quoted(name))]"
+        return isIdentifier && name.utf8.count <= 64 ? "\(path).\(name)" : "\(path)[\(quoted(name))]"
     }
 
-    func node(_ name: String) -> JSONNode? { members[name] }
+    func jsonNode(_ name: String) -> JSONNode? { members[name] }
 
     /// Wraps the default `value` of an absent field, with that field's path.
     func defaulted<Value>(_ name: String, _ value: Value) -> Located<Value> {
@@ -75,7 +75,7 @@ struct Fields {
     func string(_ name: String, _ log: inout ProblemLog) -> Located<String>? {
         guard let node = members[name] else { return nil }
         guard case .string(let text) = node.value else {
-            log.report(path(of: name), "expected a string, found \(node.kind)", at: node.origin)
+            log.report(path(of: name), "expected a string, found \(node.typeDescription)", at: node.origin)
             return nil
         }
         return Located(value: text, path: path(of: name), origin: node.origin)
@@ -110,12 +110,12 @@ struct Fields {
     }
 
     private func number(_ node: JSONNode, named name: String, _ log: inout ProblemLog) -> (Int64, shown: String)? {
-        var (expected, found): (String, String) = ("an integer", node.kind)
+        var (expected, found): (String, String) = ("an integer", node.typeDescription)
         switch (node.value, Quantity(ofSetting: name)) {
         case (.integer(let number), _): return (number, String(number))
         case (.string(let text), let quantity?):
-            if let number = quantity.amount(text) { return (number, "\(quoted(text)) (\(number))") }
-            (expected, found) = (quantity.expectation, quoted(text))
+            if let number = quantity.parse(text) { return (number, "\(quoted(text)) (\(number))") }
+            (expected, found) = (quantity.expectedFormat, quoted(text))
         case (.number, _): found = "a decimal point or an exponent"
         default: break
         }
@@ -131,14 +131,14 @@ struct Fields {
         guard let node = members[name] else { return defaulted(name, fallback) }
         guard case .boolean(let value) = node.value else {
             if case .string(let text) = node.value { log.quotedValues[node.origin] = JSONNode.Value(flag: text) }
-            log.report(path(of: name), "expected true or false, found \(node.kind)", at: node.origin)
+            log.report(path(of: name), "expected true or false, found \(node.typeDescription)", at: node.origin)
             return nil
         }
         return Located(value: value, path: path(of: name), origin: node.origin)
     }
 
     /// Reads an enum case by its raw value, or `fallback` if absent.
-    func word<Word: RawRepresentable & CaseIterable>(
+    func enumCase<Word: RawRepresentable & CaseIterable>(
         _ name: String, default fallback: Word, _ log: inout ProblemLog
     ) -> Located<Word>? where Word.RawValue == String {
         guard members[name] != nil else { return defaulted(name, fallback) }
@@ -154,11 +154,11 @@ struct Fields {
     /// Reads a nested object. An absent optional object is treated as empty. Returns `nil` if the value is not an
     /// object, or if a required object is absent.
     func object(
-        _ name: String, known: [String], required isRequired: Bool = false, _ log: inout ProblemLog
+        _ name: String, knownNames: [String], required isRequired: Bool = false, _ log: inout ProblemLog
     ) -> Fields? {
         guard let node = isRequired ? required(name, &log) : members[name] else {
             return isRequired ? nil : Fields(absentAt: path(of: name), origin: origin)
         }
-        return Fields(node, path: path(of: name), known: known, log: &log)
+        return Fields(node, path: path(of: name), knownNames: knownNames, log: &log)
     }
 }

@@ -38,7 +38,7 @@ struct JSONNode: Hashable, Sendable {
     }
 
     /// The value's type as it appears in error messages.
-    var kind: String {
+    var typeDescription: String {
         switch value {
         case .null: "null"
         case .boolean: "a boolean"

@@ -10,21 +10,23 @@ extension JSONNode.Value {
         case .boolean(let value): return value ? "true" : "false"
         case .integer(let value): return String(value)
         case .number(let value): return String(value)
-        case .string(let value): return escaped(value)
+        case .string(let value): return jsonStringLiteral(value)
         case .array(let elements):
             guard !elements.isEmpty else { return "[]" }
             let lines = elements.map { inner + $0.value.printed(indent: indent + 2) }
             return "[\n" + lines.joined(separator: ",\n") + "\n" + outer + "]"
         case .object(let members):
             guard !members.isEmpty else { return "{}" }
-            let lines = members.map { inner + escaped($0.name) + ": " + $0.node.value.printed(indent: indent + 2) }
+            let lines = members.map {
+                inner + jsonStringLiteral($0.name) + ": " + $0.node.value.printed(indent: indent + 2)
+            }
             return "{\n" + lines.joined(separator: ",\n") + "\n" + outer + "}"
         }
     }
 }
 
 /// The text as a JSON string literal, including the quotes.
-func escaped(_ text: String) -> String {
+func jsonStringLiteral(_ text: String) -> String {
     var json = JSONWriter()
     json.string(text)
     // JSON allows a literal DEL, but it would be invisible in a terminal.
@@ -34,5 +36,5 @@ func escaped(_ text: String) -> String {
 
 /// Formats untrusted text for a message: on one line, truncated to 64 characters, and quoted.
 func quoted(_ text: String) -> String {
-    text.count > 64 ? escaped(String(text.prefix(64)) + "…") : escaped(text)
+    text.count > 64 ? jsonStringLiteral(String(text.prefix(64)) + "…") : jsonStringLiteral(text)
 }

@@ -26,7 +26,7 @@ struct JSONReader {
                 throw reader.parseError("the input is larger than \(maximumLength >> 20) MiB", at: 0)
             }
             let node = try reader.readValue(depth: 0)
-            guard reader.json.peek() == nil else { throw reader.expected("the end of the input") }
+            guard reader.json.peek() == nil else { throw reader.expectationError("the end of the input") }
             return node
         }
     }
@@ -43,7 +43,7 @@ struct JSONReader {
         guard depth < JSONReader.maximumDepth else {
             throw parseError("objects and arrays are nested more than \(JSONReader.maximumDepth) levels deep")
         }
-        guard let next else { throw expected("a value") }
+        guard let next else { throw expectationError("a value") }
         let start = origin(at: json.offset)
         let value: JSONNode.Value
         switch next {
@@ -51,8 +51,8 @@ struct JSONReader {
         case UInt8(ascii: "["): value = .array(try readElements(depth: depth))
         case UInt8(ascii: "\""): value = .string(try readString())
         case UInt8(ascii: "-"), UInt8(ascii: "0")...UInt8(ascii: "9"): value = try readNumber()
-        case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"): value = try readWord()
-        default: throw expected("a value")
+        case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"): value = try readKeyword()
+        default: throw expectationError("a value")
         }
         return JSONNode(value: value, origin: start)
     }
@@ -62,13 +62,13 @@ struct JSONReader {
         if acceptCharacter("{"), acceptCharacter("}") { return members }
         repeat {
             guard json.peek() != UInt8(ascii: "}") else { throw parseError("trailing comma before '}'") }
-            guard json.peek() == UInt8(ascii: "\"") else { throw expected("a key in double quotes") }
+            guard json.peek() == UInt8(ascii: "\"") else { throw expectationError("a key in double quotes") }
             let start = origin(at: json.offset)
             let name = try readString()
-            guard acceptCharacter(":") else { throw expected("':' after the key \(quoted(name))") }
+            guard acceptCharacter(":") else { throw expectationError("':' after the key \(quoted(name))") }
             members.append(JSONNode.Member(name: name, origin: start, node: try readValue(depth: depth + 1)))
         } while acceptCharacter(",")
-        guard acceptCharacter("}") else { throw expected("',' or '}'") }
+        guard acceptCharacter("}") else { throw expectationError("',' or '}'") }
         return members
     }
 
@@ -79,11 +79,11 @@ struct JSONReader {
             guard json.peek() != UInt8(ascii: "]") else { throw parseError("trailing comma before ']'") }
             elements.append(try readValue(depth: depth + 1))
         } while acceptCharacter(",")
-        guard acceptCharacter("]") else { throw expected("',' or ']'") }
+        guard acceptCharacter("]") else { throw expectationError("',' or ']'") }
         return elements
     }
 
-    private mutating func readWord() throws(JSONParseError) -> JSONNode.Value {
+    private mutating func readKeyword() throws(JSONParseError) -> JSONNode.Value {
         let letters = bytes[json.offset...].prefix { UInt8(ascii: "a")...UInt8(ascii: "z") ~= $0 | 0x20 }
         let word = String(decoding: letters, as: UTF8.self)
         if word == "null", json.acceptNull() { return .null }
@@ -131,34 +131,35 @@ struct JSONReader {
         JSONParseError(origin: origin(at: offset ?? json.offset), message: message)
     }
 
-    private mutating func expected(_ what: String, at offset: Int? = nil) -> JSONParseError {
-        parseError("expected \(what), found \(found(at: offset ?? json.offset))", at: offset)
+    private mutating func expectationError(_ what: String, at offset: Int? = nil) -> JSONParseError {
+        parseError("expected \(what), found \(describeCharacter(at: offset ?? json.offset))", at: offset)
     }
 
     /// Rephrases the scanner's error for a person who edits the file, and points to the character to change.
     private mutating func parseError(_ error: JSONError, inTokenAt start: Int) -> JSONParseError {
         let offset = error.offset
-        switch error.syntax {
+        switch error.syntaxError {
         case .unterminatedString: return parseError("the string that starts here has no closing '\"'", at: start)
-        case .unterminatedEscape: return expected("an escape after '\\'", at: offset)
+        case .unterminatedEscape: return expectationError("an escape after '\\'", at: offset)
         case .controlCharacter where bytes[offset] == UInt8(ascii: "\n"):
             return parseError("a string must end on the line where it starts", at: offset)
         case .controlCharacter: return parseError("unescaped control character in a string", at: offset)
         case .unknownEscape:
-            return parseError("invalid escape sequence: '\\' followed by \(found(at: offset + 1))", at: offset + 1)
+            return parseError(
+                "invalid escape sequence: '\\' followed by \(describeCharacter(at: offset + 1))", at: offset + 1)
         case .unpairedSurrogate: return parseError("unpaired surrogate in a Unicode escape", at: offset)
         case .missingHexDigit:
             let digits = bytes[offset...].prefix { hexadecimalValue($0) != nil }
-            return expected("four hexadecimal digits", at: digits.endIndex)
+            return expectationError("four hexadecimal digits", at: digits.endIndex)
         // The scanner has stopped after the zero.
         case .leadingZero: return parseError("a number must not have a leading zero")
-        case .missingDigit: return expected("a digit", at: offset)
+        case .missingDigit: return expectationError("a digit", at: offset)
         case nil: return parseError(error.message, at: offset)
         }
     }
 
     /// Describes the character at `offset`, for the "found …" part of an error message.
-    private func found(at offset: Int) -> String {
+    private func describeCharacter(at offset: Int) -> String {
         guard let byte = bytes[offset...].first else { return "the end of the input" }
         if byte == UInt8(ascii: "/") || byte == UInt8(ascii: "#") { return "a comment, which JSON does not allow" }
         return quoted(String(String(decoding: bytes[offset...].prefix(4), as: UTF8.self).prefix(1)))

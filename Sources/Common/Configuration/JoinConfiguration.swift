@@ -25,17 +25,17 @@ package struct JoinConfiguration {
     /// because they can contain secrets.
     package static func template(of cluster: ClusterConfiguration) -> String {
         // A joined node never creates a cluster, so it does not need `allow_bootstrap`.
-        var template = JoinConfiguration(cluster: cluster.cluster(allowingBootstrap: true))
+        var template = JoinConfiguration(cluster: cluster.clusterJSON(allowingBootstrap: true))
         template.set(controller: cluster.controlAddresses[0].description, url: cluster.consoleURLs[0])
         let limits = cluster.nodes.map(\.limits)
         // Older releases reject unknown keys, so omit each newer key if its default gives the same value.
-        let standard: ValueLimits = .standard
-        let value: Int = limits.map(\.maxValueBytes).max() ?? standard.ordinary
-        let redisValue: Int = limits.map(\.maxRedisValueBytes).max() ?? standard.redis
-        if (value, redisValue) != (standard.ordinary, standard.redis) {
-            template.set(node: "limits", "max_value_bytes", to: value)
-            let isImplied: Bool = redisValue == min(value, standard.redis)
-            template.set(node: "limits", "max_redis_value_bytes", to: isImplied ? nil : redisValue)
+        let defaultLimits: ValueLimits = .defaults
+        let maxValueBytes: Int = limits.map(\.maxValueBytes).max() ?? defaultLimits.ordinary
+        let maxRedisValueBytes: Int = limits.map(\.maxRedisValueBytes).max() ?? defaultLimits.redis
+        if (maxValueBytes, maxRedisValueBytes) != (defaultLimits.ordinary, defaultLimits.redis) {
+            template.set(node: "limits", "max_value_bytes", to: maxValueBytes)
+            let matchesDefault: Bool = maxRedisValueBytes == min(maxValueBytes, defaultLimits.redis)
+            template.set(node: "limits", "max_redis_value_bytes", to: matchesDefault ? nil : maxRedisValueBytes)
         }
         template.set(node: "limits", "max_body_bytes", to: limits.map(\.maxBodyBytes).max())
         if let timeout = limits.map(\.redisScriptTimeout).max(),
@@ -50,15 +50,15 @@ package struct JoinConfiguration {
     }
 
     private init(cluster: JSONNode.Value) {
-        node = Self.json(.object([]))
+        node = Self.jsonNode(.object([]))
         root = node
         source = "template"
-        root.set(["cluster"], to: Self.json(cluster))
+        root.set(["cluster"], to: Self.jsonNode(cluster))
     }
 
-    private static func json(_ value: JSONNode.Value) -> JSONNode { JSONNode(value: value, origin: origin) }
+    private static func jsonNode(_ value: JSONNode.Value) -> JSONNode { JSONNode(value: value, origin: origin) }
 
-    package var controller: NetworkAddress? {
+    package var controllerAddress: NetworkAddress? {
         guard case .string(let text) = root.member("controller")?.member("listen")?.value else { return nil }
         return NetworkAddress(text)
     }
@@ -86,40 +86,40 @@ package struct JoinConfiguration {
     package var isSecured: Bool { root.member("cluster")?.member("security_folder") != nil }
 
     package mutating func set(controller address: String, url: String? = nil) {
-        var controller = Self.json(.object([]))
-        controller.set(["listen"], to: Self.json(.string(address)))
-        if let url { controller.set(["public_url"], to: Self.json(.string(url))) }
+        var controller = Self.jsonNode(.object([]))
+        controller.set(["listen"], to: Self.jsonNode(.string(address)))
+        if let url { controller.set(["public_url"], to: Self.jsonNode(.string(url))) }
         // The format requires a backend, but no controller process is started from this file.
-        controller.set(["backend", "type"], to: Self.json(.string("file")))
-        controller.set(["backend", "path"], to: Self.json(.string("/dev/null/unused")))
+        controller.set(["backend", "type"], to: Self.jsonNode(.string("file")))
+        controller.set(["backend", "path"], to: Self.jsonNode(.string("/dev/null/unused")))
         root.set(["controller"], to: controller)
     }
 
     package mutating func set(partitions: Int) {
-        root.set(["cluster", "partitions"], to: Self.json(.integer(Int64(partitions))))
+        root.set(["cluster", "partitions"], to: Self.jsonNode(.integer(Int64(partitions))))
     }
 
     package mutating func set(dataDirectory: String, securityDirectory: String) {
         set(node: "backend", "path", to: dataDirectory)
-        if isSecured { root.set(["cluster", "security_folder"], to: Self.json(.string(securityDirectory))) }
+        if isSecured { root.set(["cluster", "security_folder"], to: Self.jsonNode(.string(securityDirectory))) }
     }
 
     /// Sets a field of the node, unless the value is `nil`.
     package mutating func set(node path: String..., to value: String?) {
-        if let value { node.set(path[...], to: Self.json(.string(value))) }
+        if let value { node.set(path[...], to: Self.jsonNode(.string(value))) }
     }
 
     package mutating func set(node path: String..., to value: Int?) {
-        if let value { node.set(path[...], to: Self.json(.integer(Int64(value)))) }
+        if let value { node.set(path[...], to: Self.jsonNode(.integer(Int64(value)))) }
     }
 
     package mutating func set(redisAdvertise address: NetworkAddress) {
-        node.setInFirstRedisListener("advertise", to: Self.json(.string(address.description)))
+        node.setInFirstRedisListener("advertise", to: Self.jsonNode(.string(address.description)))
     }
 
     /// Replaces the backend's options, including the library of a plugin.
     package mutating func set(backendOptions options: [String: OptionValue]) {
-        var backend = Self.json(.object([]))
+        var backend = Self.jsonNode(.object([]))
         for name in ["type", "path"] {
             if let value = node.member("backend")?.member(name) { backend.set([name], to: value) }
         }
@@ -131,14 +131,14 @@ package struct JoinConfiguration {
                 case .number(let value): .number(value)
                 case .boolean(let value): .boolean(value)
                 }
-            backend.set(name == BackendFactory.libraryOption ? [name] : ["options", name], to: Self.json(value))
+            backend.set(name == BackendFactory.libraryOption ? [name] : ["options", name], to: Self.jsonNode(value))
         }
         node.set(["backend"], to: backend)
     }
 
     private var document: JSONNode {
         var document = root
-        document.set(["nodes"], to: Self.json(.array([node])))
+        document.set(["nodes"], to: Self.jsonNode(.array([node])))
         return document
     }
 

@@ -4,20 +4,20 @@
 /// so that a request that the control port forwards to the same node does not compete with itself for memory.
 package struct MemoryPlan: Hashable, Sendable {
     /// The parts of a process that use memory.
-    package struct Demand: Hashable, Sendable {
+    package struct Components: Hashable, Sendable {
         /// The size limit of the overlay (write buffer); 0 for a separate controller.
         let overlayBytes: Int
         package let httpPorts: Int
         package let redisListeners: Int
         let redisDatabases: Int
 
-        package static let controller = Demand(overlayBytes: 0, httpPorts: 1, redisListeners: 0, redisDatabases: 0)
+        package static let controller = Components(overlayBytes: 0, httpPorts: 1, redisListeners: 0, redisDatabases: 0)
 
         /// The maximum size of the write buffer, which accepts records from peers until it holds twice `overlayBytes`.
         var writeBufferBytes: Int { 2 * overlayBytes }
-        var redisWorkBytes: Int { redisDatabases * MemoryPlan.redisWorkBytes }
+        var redisWorkBytes: Int { redisDatabases * MemoryPlan.redisWorkBytesPerDatabase }
         package var minimumBytes: Int { total(\.minimum) }
-        var standardBytes: Int { total(\.standard) }
+        var preferredBytes: Int { total(\.preferred) }
 
         private func total(_ size: (Pool) -> Int) -> Int {
             writeBufferBytes + redisWorkBytes + httpPorts * (size(.requests) + size(.responses))
@@ -25,21 +25,22 @@ package struct MemoryPlan: Hashable, Sendable {
         }
     }
 
+    /// The smallest size at which a pool works, and its default size on a machine with enough memory.
     private struct Pool {
         let minimum: Int
-        let standard: Int
+        let preferred: Int
 
-        static let requests = Pool(minimum: 16 << 20, standard: 512 << 20)
-        static let responses = Pool(minimum: 16 << 20, standard: 256 << 20)
-        static let backups = Pool(minimum: 16 << 20, standard: 512 << 20)
+        static let requests = Pool(minimum: 16 << 20, preferred: 512 << 20)
+        static let responses = Pool(minimum: 16 << 20, preferred: 256 << 20)
+        static let backups = Pool(minimum: 16 << 20, preferred: 512 << 20)
         /// The buffers of a Redis listener. The minimum is large enough for the largest transaction or the largest
         /// reply of one connection.
-        static let redisBuffers = Pool(minimum: 160 << 20, standard: 256 << 20)
+        static let redisBuffers = Pool(minimum: 160 << 20, preferred: 256 << 20)
     }
 
     /// The working memory of one Redis database on its leader, which runs one request at a time, plus the heap of one
     /// script.
-    private static let redisWorkBytes = (256 + 64) << 20
+    private static let redisWorkBytesPerDatabase = (256 + 64) << 20
 
     package let totalBytes: Int
     /// The memory for the requests of each HTTP port.
@@ -49,16 +50,16 @@ package struct MemoryPlan: Hashable, Sendable {
     package let redisBufferBytes: Int
     package let backupBytes: Int
 
-    /// Sizes the pools for `demand`.
+    /// Sizes the pools for `components`.
     /// - Parameters:
     ///   - configured: the value of `memory_bytes`, if set. The default leaves half of the machine's memory for the
     ///     page cache and for allocations outside the pools.
     ///   - machineBytes: the container's limit or the physical memory; `nil` if unknown.
-    package init(_ demand: Demand, configured: Int?, machineBytes: Int?) {
-        let (minimum, standard) = (demand.minimumBytes, demand.standardBytes)
-        totalBytes = max(minimum, configured ?? min(standard, (machineBytes ?? .max) / 2))
-        let scale = Double(totalBytes - minimum) / Double(standard - minimum)
-        func size(_ pool: Pool) -> Int { pool.minimum + Int(scale * Double(pool.standard - pool.minimum)) }
+    package init(_ components: Components, configured: Int?, machineBytes: Int?) {
+        let (minimum, preferred) = (components.minimumBytes, components.preferredBytes)
+        totalBytes = max(minimum, configured ?? min(preferred, (machineBytes ?? .max) / 2))
+        let scale = Double(totalBytes - minimum) / Double(preferred - minimum)
+        func size(_ pool: Pool) -> Int { pool.minimum + Int(scale * Double(pool.preferred - pool.minimum)) }
         requestBytes = size(.requests)
         responseBytes = size(.responses)
         redisBufferBytes = size(.redisBuffers)
@@ -66,7 +67,7 @@ package struct MemoryPlan: Hashable, Sendable {
     }
 }
 
-extension MemoryPlan.Demand {
+extension MemoryPlan.Components {
     init(overlayBytes: Int, hasControlPort: Bool, redis: [RedisConfiguration]) {
         self.init(
             overlayBytes: overlayBytes, httpPorts: hasControlPort ? 2 : 1, redisListeners: redis.count,

@@ -1,21 +1,21 @@
 /// Returns the known name that was probably intended, or `nil` if none is similar. The edit distance counts insertions,
 /// deletions, substitutions and swaps of adjacent characters. The distance may be up to a third of the name's length,
 /// and one edit is always allowed. O(names × length²), with bounded lengths.
-package func nearestName(to name: String, among known: [String]) -> String? {
-    let wanted = Array(name.lowercased().unicodeScalars.prefix(64))
+package func nearestName(to name: String, among knownNames: [String]) -> String? {
+    let input = Array(name.lowercased().unicodeScalars.prefix(64))
     var best: (name: String, distance: Int)?
-    for candidate in known {
-        let distance = editDistance(wanted, Array(candidate.lowercased().unicodeScalars.prefix(64)))
-        let isNear = distance <= max(1, max(wanted.count, candidate.count) / 3)
+    for candidate in knownNames {
+        let distance = editDistance(input, Array(candidate.lowercased().unicodeScalars.prefix(64)))
+        let isNear = distance <= max(1, max(input.count, candidate.count) / 3)
         if isNear, distance < best?.distance ?? .max { best = (candidate, distance) }
     }
     return best?.name
 }
 
 /// The hint that ends a message about an unknown name: the nearest known name, or else all known names.
-func suggestion(for name: String, among known: [String]) -> String {
-    if let nearest = nearestName(to: name, among: known) { return "did you mean \(quoted(nearest))?" }
-    return known.isEmpty ? "none is allowed here" : "expected one of: \(known.joined(separator: ", "))"
+func suggestion(for name: String, among knownNames: [String]) -> String {
+    if let nearest = nearestName(to: name, among: knownNames) { return "did you mean \(quoted(nearest))?" }
+    return knownNames.isEmpty ? "none is allowed here" : "expected one of: \(knownNames.joined(separator: ", "))"
 }
 
 /// The optimal string alignment distance. Keeps only three rows of the matrix.

@@ -40,8 +40,8 @@ public struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
         if host == "localhost" { return true }
         if let bytes = NetworkAddress.bytes(ofIPv4: host) { return bytes[0] == 127 }
         guard let bytes = NetworkAddress.bytes(ofIPv6: host) else { return false }
-        let isMapped = bytes[..<10].allSatisfy { $0 == 0 } && bytes[10] == 0xFF && bytes[11] == 0xFF
-        return isMapped ? bytes[12] == 127 : bytes.dropLast().allSatisfy { $0 == 0 } && bytes[15] == 1
+        let isIPv4Mapped = bytes[..<10].allSatisfy { $0 == 0 } && bytes[10] == 0xFF && bytes[11] == 0xFF
+        return isIPv4Mapped ? bytes[12] == 127 : bytes.dropLast().allSatisfy { $0 == 0 } && bytes[15] == 1
     }
 
     /// Whether the host is the wildcard address, which means all interfaces and is valid only for listening.
@@ -55,7 +55,7 @@ public struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// Identifies the machine without resolving names. All loopback addresses identify the same machine.
-    var machine: String { isLoopback ? "localhost" : canonicalHost }
+    var machineName: String { isLoopback ? "localhost" : canonicalHost }
 
     private var canonicalHost: String {
         if host == "localhost" || host == "127.0.0.1" || (host.contains(":") && isLoopback) { return "localhost" }

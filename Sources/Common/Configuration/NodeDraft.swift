@@ -18,19 +18,19 @@ struct NodeDraft {
         + ["redis", "http_threads"]
 
     init(_ fields: Fields, scheme: String, factories: [BackendFactory], _ problems: inout ProblemLog) {
-        name = ClusterDraft.name(fields, &problems)
+        name = ClusterDraft.readName(fields, &problems)
         server = ServerDraft(fields, scheme: scheme, factories: factories, &problems)
         control = ControlPortDraft(fields, node: server.advertise?.value, scheme: scheme, &problems)
-        peerListen = ServerDraft.listenAddress("peer_listen", fields, &problems)
-        peerAdvertise = ServerDraft.advertisedAddress(
+        peerListen = ServerDraft.readListenAddress("peer_listen", fields, &problems)
+        peerAdvertise = ServerDraft.readAdvertisedAddress(
             "peer_advertise", for: peerListen, "peer_listen", fields, &problems)
-        redis = RedisDraft.all(in: fields, &problems)
-        zone = NodeDraft.zone(fields, &problems)
+        redis = RedisDraft.readAll(in: fields, &problems)
+        zone = NodeDraft.readZone(fields, &problems)
         weight = fields.integer("weight", in: 1...10_000, default: 100, &problems)
-        if fields.node("http_threads") != nil {
+        if fields.jsonNode("http_threads") != nil {
             httpThreads = fields.integer("http_threads", in: 0...64, default: 0, &problems)
         }
-        limits = NodeDraft.limits(fields, hasControlPort: control.value != nil, redis: redis, &problems)
+        limits = NodeDraft.readLimits(fields, hasControlPort: control.value != nil, redis: redis, &problems)
     }
 
     var value: NodeConfiguration? {
@@ -45,16 +45,16 @@ struct NodeDraft {
             weight: weight.value, httpThreads: httpThreads?.value, backend: backend, limits: limits, log: log)
     }
 
-    private static func zone(_ fields: Fields, _ problems: inout ProblemLog) -> Located<String>? {
-        guard fields.node("zone") != nil else { return fields.defaulted("zone", "") }
+    private static func readZone(_ fields: Fields, _ problems: inout ProblemLog) -> Located<String>? {
+        guard fields.jsonNode("zone") != nil else { return fields.defaulted("zone", "") }
         let expected = "1 to 63 characters of a-z A-Z 0-9 - _ ., or up to four such names separated by /"
         return fields.parsed("zone", expected: expected, &problems) { text in
             let levels = text.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
-            let isPlain = levels.joined().allSatisfy { byte in
+            let hasValidCharacters = levels.joined().allSatisfy { byte in
                 UInt8(ascii: "a")...UInt8(ascii: "z") ~= byte | 0x20 || UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte
                     || byte == UInt8(ascii: "-") || byte == UInt8(ascii: "_") || byte == UInt8(ascii: ".")
             }
-            return isPlain && levels.count <= 4 && levels.allSatisfy({ 1...63 ~= $0.count }) ? text : nil
+            return hasValidCharacters && levels.count <= 4 && levels.allSatisfy({ 1...63 ~= $0.count }) ? text : nil
         }
     }
 }
@@ -72,10 +72,10 @@ extension NodeDraft {
 
     /// Reads `limits`. The default sizes are derived from `max_value_bytes`, so that a user can raise that limit
     /// without adjusting the others.
-    private static func limits(
+    private static func readLimits(
         _ fields: Fields, hasControlPort: Bool, redis: [RedisDraft], _ problems: inout ProblemLog
     ) -> LimitsConfiguration? {
-        guard let fields = fields.object("limits", known: limitKeys, &problems) else { return nil }
+        guard let fields = fields.object("limits", knownNames: limitKeys, &problems) else { return nil }
         let value = fields.integer("max_value_bytes", in: 1...64 * mebibyte, default: mebibyte, &problems)
         let valueLimit = value?.value ?? mebibyte
         let body = fields.integer(
@@ -100,32 +100,34 @@ extension NodeDraft {
             "redis_script_timeout_ms", in: 10...60_000, default: RedisDraft.defaultScriptTimeoutMilliseconds, &problems)
         // By default, a configured `max_value_bytes` also applies to Redis, and the Redis limit shrinks to fit a small
         // write buffer.
-        let inherited: Int = fields.node("max_value_bytes") == nil ? .max : valueLimit
+        let inheritedValueLimit: Int = fields.jsonNode("max_value_bytes") == nil ? .max : valueLimit
         let redisValue = fields.integer(
-            "max_redis_value_bytes", in: 1...ValueLimits.standard.redis,
-            default: min(ValueLimits.standard.redis, inherited, (overlay?.value ?? .max) / 2), &problems)
+            "max_redis_value_bytes", in: 1...ValueLimits.defaults.redis,
+            default: min(ValueLimits.defaults.redis, inheritedValueLimit, (overlay?.value ?? .max) / 2), &problems)
         guard let value, let body, let overlay, let segment, let inflight, let scrub, let scrubInterval, let reserve,
             let streams, let keepAlive, let memory, let script, let redisValue
         else { return nil }
-        let demand = MemoryPlan.Demand(
+        let components = MemoryPlan.Components(
             overlayBytes: overlay.value, hasControlPort: hasControlPort, redis: redis.compactMap(\.value))
 
-        let isBigEnough = [
+        let sizeChecks = [
             // Base64 encodes three bytes as four, and the surrounding JSON needs additional space.
-            atLeast(
+            checkMinimum(
                 valueLimit + valueLimit / 3 + 1024, body, "a value of max_value_bytes \(valueLimit) in base64",
                 &problems),
-            atLeast(2 * valueLimit, overlay, "two values of max_value_bytes \(valueLimit)", &problems)
-                && atLeast(
+            checkMinimum(2 * valueLimit, overlay, "two values of max_value_bytes \(valueLimit)", &problems)
+                && checkMinimum(
                     2 * redisValue.value, overlay, "two values of max_redis_value_bytes \(redisValue.value)", &problems),
-            atLeast(valueLimit + 65536, segment, "one value of max_value_bytes \(valueLimit) and its frame", &problems),
+            checkMinimum(
+                valueLimit + 65536, segment, "one value of max_value_bytes \(valueLimit) and its frame", &problems),
             redis.isEmpty
                 || [value, redisValue].allSatisfy {
-                    atLeast(RedisDraft.minimumValueBytes, $0, "a Redis listener", &problems)
+                    checkMinimum(RedisDraft.minimumValueBytes, $0, "a Redis listener", &problems)
                 },
-            memory.value == 0 || atLeast(demand.minimumBytes, memory, purpose(of: demand), &problems),
+            memory.value == 0
+                || checkMinimum(components.minimumBytes, memory, describeMemoryNeeds(of: components), &problems),
         ]
-        guard isBigEnough.allSatisfy({ $0 }) else { return nil }
+        guard sizeChecks.allSatisfy({ $0 }) else { return nil }
         return LimitsConfiguration(
             maxValueBytes: value.value, maxBodyBytes: body.value, overlayBytes: overlay.value,
             journalSegmentBytes: segment.value, maxInflight: inflight.value,
@@ -135,18 +137,19 @@ extension NodeDraft {
             redisScriptTimeout: .milliseconds(script.value))
     }
 
-    private static func purpose(of demand: MemoryPlan.Demand) -> String {
-        let redis = demand.redisDatabases > 0 ? ", \(demand.redisWorkBytes) for Redis commands" : ""
-        let buffers = demand.minimumBytes - demand.writeBufferBytes - demand.redisWorkBytes
-        return "this node, which needs \(demand.writeBufferBytes) bytes for twice overlay_bytes\(redis) and \(buffers) "
+    private static func describeMemoryNeeds(of components: MemoryPlan.Components) -> String {
+        let redis = components.redisDatabases > 0 ? ", \(components.redisWorkBytes) for Redis commands" : ""
+        let buffers = components.minimumBytes - components.writeBufferBytes - components.redisWorkBytes
+        return
+            "this node, which needs \(components.writeBufferBytes) bytes for twice overlay_bytes\(redis) and \(buffers) "
             + "for clients' buffers"
     }
 
-    private static func atLeast(
-        _ least: Int, _ field: Located<Int>, _ purpose: String, _ problems: inout ProblemLog
+    private static func checkMinimum(
+        _ minimum: Int, _ field: Located<Int>, _ purpose: String, _ problems: inout ProblemLog
     ) -> Bool {
-        guard field.value < least else { return true }
-        problems.report(field, "\(field.value) is too small for \(purpose); use at least \(least)")
+        guard field.value < minimum else { return true }
+        problems.report(field, "\(field.value) is too small for \(purpose); use at least \(minimum)")
         return false
     }
 }

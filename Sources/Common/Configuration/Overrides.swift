@@ -54,7 +54,7 @@ public struct Overrides: Hashable, Sendable {
     /// `alsoKnown` and those that Kubernetes sets for a Service whose name starts with `kv`.
     public init(environment: [String: String], alsoKnown: [String] = []) {
         var log = ProblemLog()
-        let known = Setting.allCases.map(\.variable) + ["KV_CONFIG", "KV_NODE_NAME"] + alsoKnown
+        let knownNames = Setting.allCases.map(\.variable) + ["KV_CONFIG", "KV_NODE_NAME"] + alsoKnown
         for (variable, text) in environment.sorted(by: { $0.key < $1.key }) where variable.hasPrefix("KV_") {
             if let setting = Setting(rawValue: variable) {
                 values[setting] = Value(text: text, origin: .override(variable))
@@ -63,7 +63,8 @@ public struct Overrides: Hashable, Sendable {
             } else if variable == "KV_NODE_NAME" {
                 node = text
             } else if !alsoKnown.contains(variable), !Overrides.isSetByKubernetes(variable, in: environment) {
-                log.report("", "unknown variable; \(suggestion(for: variable, among: known))", at: .override(variable))
+                log.report(
+                    "", "unknown variable; \(suggestion(for: variable, among: knownNames))", at: .override(variable))
             }
         }
         problems = log.problems
@@ -96,7 +97,7 @@ extension Overrides {
         let index = nodeIndex(in: root, &problems)
         for setting in Setting.allCases {
             guard let value = values[setting] else { continue }
-            let node = JSONNode(value: setting.value(of: value.text), origin: value.origin)
+            let node = JSONNode(value: setting.jsonValue(of: value.text), origin: value.origin)
             switch setting.target {
             case .root(let path):
                 root.set(path[...], to: node)
@@ -104,7 +105,7 @@ extension Overrides {
                 if let index { root.changeNodes(only: index) { $0.set(path[...], to: node) } }
             case .redis(let name):
                 if let index { root.changeNodes(only: index) { $0.setInFirstRedisListener(name, to: node) } }
-            case .processes(let path):
+            case .allProcesses(let path):
                 if root.hasSeparateController { root.set((["controller"] + path)[...], to: node) }
                 root.changeNodes { $0.set(path[...], to: node) }
             }
@@ -120,15 +121,15 @@ extension Overrides {
         }
         if let node {
             if let index = names.firstIndex(of: node) { return index }
-            let known = names.compactMap { $0 }
+            let knownNames = names.compactMap { $0 }
             problems.report(
-                "$.nodes", "no node is named \(quoted(node)); \(suggestion(for: node, among: known))",
+                "$.nodes", "no node is named \(quoted(node)); \(suggestion(for: node, among: knownNames))",
                 at: root.member("nodes")?.origin)
             return nil
         }
         if nodes.count == 1 { return 0 }
         for setting in Setting.allCases {
-            guard setting.target.isInOneNode, let origin = values[setting]?.origin else { continue }
+            guard setting.target.appliesToOneNode, let origin = values[setting]?.origin else { continue }
             problems.report("", "applies to a single node; select the node with --name or KV_NODE_NAME", at: origin)
         }
         return nil
@@ -163,19 +164,20 @@ extension JSONNode {
 }
 
 extension Overrides.Setting {
+    /// The place in the configuration's JSON tree that a setting overrides.
     fileprivate enum Target {
         case root([String])
         /// In the node that `Overrides.node` names.
         case node([String])
         /// In the controller and in every node.
-        case processes([String])
+        case allProcesses([String])
         /// In the first Redis listener of the node that `Overrides.node` names.
         case redis(String)
 
-        var isInOneNode: Bool {
+        var appliesToOneNode: Bool {
             switch self {
             case .node, .redis: true
-            case .root, .processes: false
+            case .root, .allProcesses: false
             }
         }
     }
@@ -200,13 +202,13 @@ extension Overrides.Setting {
         case .nodeZone: .node(["zone"])
         case .nodeBackendType: .node(["backend", "type"])
         case .nodeData: .node(["backend", "path"])
-        case .logLevel: .processes(["log", "level"])
-        case .logFormat: .processes(["log", "format"])
+        case .logLevel: .allProcesses(["log", "level"])
+        case .logFormat: .allProcesses(["log", "format"])
         case .allowInsecureNetwork: .root(["cluster", "allow_insecure_network"])
         }
     }
 
-    fileprivate func value(of text: String) -> JSONNode.Value {
+    fileprivate func jsonValue(of text: String) -> JSONNode.Value {
         self == .allowInsecureNetwork ? JSONNode.Value(flag: text) : .string(text)
     }
 }

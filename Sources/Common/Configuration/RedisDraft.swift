@@ -13,12 +13,13 @@ struct RedisDraft {
     static let defaultScriptTimeoutMilliseconds: Int = 5_000
 
     /// Reads the node's `redis` array, and reports invalid entries.
-    static func all(in fields: Fields, _ problems: inout ProblemLog) -> [RedisDraft] {
-        guard let node = fields.node("redis") else { return [] }
+    static func readAll(in fields: Fields, _ problems: inout ProblemLog) -> [RedisDraft] {
+        guard let node = fields.jsonNode("redis") else { return [] }
         let path = fields.path(of: "redis")
         guard case .array(let list) = node.value else {
             problems.report(
-                path, #"expected an array such as [{"listen": "127.0.0.1:6379"}], found \#(node.kind)"#, at: node.origin
+                path, #"expected an array such as [{"listen": "127.0.0.1:6379"}], found \#(node.typeDescription)"#,
+                at: node.origin
             )
             return []
         }
@@ -28,14 +29,16 @@ struct RedisDraft {
             return []
         }
         return list.enumerated().compactMap { index, element in
-            Fields(element, path: "\(path)[\(index)]", known: keys, log: &problems).map { RedisDraft($0, &problems) }
+            Fields(element, path: "\(path)[\(index)]", knownNames: keys, log: &problems).map {
+                RedisDraft($0, &problems)
+            }
         }
     }
 
     private init(_ fields: Fields, _ problems: inout ProblemLog) {
-        listen = ServerDraft.listenAddress("listen", fields, &problems)
-        advertise = ServerDraft.advertisedAddress("advertise", for: listen, "listen", fields, &problems)
-        database = Self.database(fields, &problems)
+        listen = ServerDraft.readListenAddress("listen", fields, &problems)
+        advertise = ServerDraft.readAdvertisedAddress("advertise", for: listen, "listen", fields, &problems)
+        database = Self.readDatabase(fields, &problems)
         timeout = fields.integer("timeout_ms", in: 100...60_000, default: 1_500, &problems)
     }
 
@@ -46,11 +49,11 @@ struct RedisDraft {
             timeout: .milliseconds(timeout.value))
     }
 
-    private static func database(_ fields: Fields, _ problems: inout ProblemLog) -> Located<String>? {
-        guard fields.node("database") != nil else { return fields.defaulted("database", "redis") }
+    private static func readDatabase(_ fields: Fields, _ problems: inout ProblemLog) -> Located<String>? {
+        guard fields.jsonNode("database") != nil else { return fields.defaulted("database", "redis") }
         return fields.parsed("database", expected: "1 to 32 characters of a-z 0-9 _ -", &problems) { text in
-            let isPlain = text.utf8.allSatisfy { "abcdefghijklmnopqrstuvwxyz0123456789_-".utf8.contains($0) }
-            return isPlain && 1...32 ~= text.utf8.count ? text : nil
+            let hasValidCharacters = text.utf8.allSatisfy { "abcdefghijklmnopqrstuvwxyz0123456789_-".utf8.contains($0) }
+            return hasValidCharacters && 1...32 ~= text.utf8.count ? text : nil
         }
     }
 }

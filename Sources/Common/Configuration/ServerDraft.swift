@@ -3,6 +3,7 @@ internal import KVProtocols
 /// The settings common to the controller and a node, during validation. An invalid setting is `nil`, and its problem
 /// has been reported.
 struct ServerDraft {
+    /// The JSON path of these settings, such as `$.nodes[1]`.
     let path: String
     let origin: Origin
     private(set) var listen: Located<NetworkAddress>?
@@ -16,43 +17,47 @@ struct ServerDraft {
     init(_ fields: Fields, scheme: String, factories: [BackendFactory], _ problems: inout ProblemLog) {
         path = fields.path
         origin = fields.origin
-        listen = ServerDraft.listenAddress("listen", fields, &problems)
-        advertise = ServerDraft.advertisedAddress("advertise", for: listen, "listen", fields, &problems)
-        publicURL = ServerDraft.url("public_url", for: advertise, scheme: scheme, fields, &problems)
+        listen = ServerDraft.readListenAddress("listen", fields, &problems)
+        advertise = ServerDraft.readAdvertisedAddress("advertise", for: listen, "listen", fields, &problems)
+        publicURL = ServerDraft.readURL("public_url", for: advertise, scheme: scheme, fields, &problems)
         backend = BackendDraft(fields, factories: factories, &problems)
-        log = ServerDraft.logging(fields, &problems)
+        log = ServerDraft.readLogSettings(fields, &problems)
     }
 
     /// These settings as the configuration of a separate controller.
-    var controller: ControllerConfiguration? {
+    var controllerConfiguration: ControllerConfiguration? {
         guard let listen, let advertise, let publicURL, let backend = backend.value, let log else { return nil }
         return ControllerConfiguration(
             listen: listen.value, advertise: advertise.value, publicURL: publicURL.value, backend: backend, log: log)
     }
 
     /// Reads a base URL, which defaults to the URL of `address`.
-    static func url(
+    static func readURL(
         _ name: String, for address: Located<NetworkAddress>?, scheme: String, _ fields: Fields,
         _ problems: inout ProblemLog
     ) -> Located<String>? {
-        guard fields.node(name) != nil else { return address.map { fields.defaulted(name, "\(scheme)://\($0.value)") } }
-        return fields.parsed(name, expected: "http://HOST[:PORT] or https://HOST[:PORT]", &problems) { publicURL($0) }
+        guard fields.jsonNode(name) != nil else {
+            return address.map { fields.defaulted(name, "\(scheme)://\($0.value)") }
+        }
+        return fields.parsed(name, expected: "http://HOST[:PORT] or https://HOST[:PORT]", &problems) {
+            normalizedURL($0)
+        }
     }
 
     /// Reads a required `host:port`.
-    static func listenAddress(
+    static func readListenAddress(
         _ name: String, _ fields: Fields, _ problems: inout ProblemLog
     ) -> Located<NetworkAddress>? {
         guard fields.required(name, &problems) != nil else { return nil }
-        return address(name, fields, &problems)
+        return readAddress(name, fields, &problems)
     }
 
     /// Reads a `host:port` to which other processes can connect. Defaults to `listen`.
-    static func advertisedAddress(
+    static func readAdvertisedAddress(
         _ name: String, for listen: Located<NetworkAddress>?, _ listenName: String, _ fields: Fields,
         _ problems: inout ProblemLog
     ) -> Located<NetworkAddress>? {
-        guard fields.node(name) != nil else {
+        guard fields.jsonNode(name) != nil else {
             guard let listen else { return nil }
             // The result keeps the location of `listen`, because that is the setting that the user would have to
             // correct.
@@ -66,7 +71,7 @@ struct ServerDraft {
                 at: fields.origin)
             return nil
         }
-        guard let address = address(name, fields, &problems) else { return nil }
+        guard let address = readAddress(name, fields, &problems) else { return nil }
         guard !address.value.isWildcard else {
             problems.report(
                 address,
@@ -79,23 +84,23 @@ struct ServerDraft {
         return address
     }
 
-    private static func address(
+    private static func readAddress(
         _ name: String, _ fields: Fields, _ problems: inout ProblemLog
     ) -> Located<NetworkAddress>? {
         fields.parsed(name, expected: "HOST:PORT with a port from 1 to 65535", &problems) { NetworkAddress($0) }
     }
 
     /// The URL without trailing slashes; `nil` unless it consists of only a scheme and an authority.
-    private static func publicURL(_ text: String) -> String? {
+    private static func normalizedURL(_ text: String) -> String? {
         var url = Substring(text)
         while url.hasSuffix("/") { url.removeLast() }
         return NetworkAddress.host(ofURL: String(url)) == nil ? nil : String(url)
     }
 
-    private static func logging(_ fields: Fields, _ problems: inout ProblemLog) -> LogConfiguration? {
-        guard let log = fields.object("log", known: ["level", "format"], &problems) else { return nil }
-        let level = log.word("level", default: LogConfiguration.Level.notice, &problems)
-        let format = log.word("format", default: LogConfiguration.Format.text, &problems)
+    private static func readLogSettings(_ fields: Fields, _ problems: inout ProblemLog) -> LogConfiguration? {
+        guard let log = fields.object("log", knownNames: ["level", "format"], &problems) else { return nil }
+        let level = log.enumCase("level", default: LogConfiguration.Level.notice, &problems)
+        let format = log.enumCase("format", default: LogConfiguration.Format.text, &problems)
         guard let level, let format else { return nil }
         return LogConfiguration(level: level.value, format: format.value)
     }
@@ -116,13 +121,13 @@ struct BackendDraft {
 
     init(_ fields: Fields, factories: [BackendFactory], _ problems: inout ProblemLog) {
         let keys = BackendDraft.keys
-        guard let fields = fields.object("backend", known: keys, required: true, &problems) else { return }
-        type = BackendDraft.type(fields, factories, &problems)
-        path = BackendDraft.path(fields, &problems)
+        guard let fields = fields.object("backend", knownNames: keys, required: true, &problems) else { return }
+        type = BackendDraft.readType(fields, factories, &problems)
+        path = BackendDraft.readPath(fields, &problems)
         let factory = factories.first { $0.type == type?.value }
-        library = BackendDraft.library(fields, factory, &problems)
-        options = BackendDraft.options(fields, factory, &problems)
-        for name in (options ?? [:]).keys { optionOrigins[name] = fields.node("options")?.member(name)?.origin }
+        library = BackendDraft.readLibrary(fields, factory, &problems)
+        options = BackendDraft.readOptions(fields, factory, &problems)
+        for name in (options ?? [:]).keys { optionOrigins[name] = fields.jsonNode("options")?.member(name)?.origin }
     }
 
     var value: BackendConfiguration? {
@@ -130,15 +135,15 @@ struct BackendDraft {
         return BackendConfiguration(type: type.value, path: path.value, library: library?.value, options: options)
     }
 
-    private static func type(
+    private static func readType(
         _ fields: Fields, _ factories: [BackendFactory], _ problems: inout ProblemLog
     ) -> Located<String>? {
         guard fields.required("type", &problems) != nil, let type = fields.string("type", &problems) else { return nil }
-        let known = factories.map(\.type)
-        guard known.contains(type.value) else {
+        let knownNames = factories.map(\.type)
+        guard knownNames.contains(type.value) else {
             var message = "unknown backend \(quoted(type.value)); available backends: "
-            message += known.joined(separator: ", ")
-            if let nearest = nearestName(to: type.value, among: known) {
+            message += knownNames.joined(separator: ", ")
+            if let nearest = nearestName(to: type.value, among: knownNames) {
                 message += "; did you mean \(quoted(nearest))?"
             }
             problems.report(type, message)
@@ -147,7 +152,7 @@ struct BackendDraft {
         return type
     }
 
-    private static func path(_ fields: Fields, _ problems: inout ProblemLog) -> Located<String>? {
+    private static func readPath(_ fields: Fields, _ problems: inout ProblemLog) -> Located<String>? {
         guard fields.required("path", &problems) != nil, let path = fields.string("path", &problems) else { return nil }
         guard 1...maximumPathBytes ~= path.value.utf8.count, !path.value.utf8.contains(0) else {
             problems.report(path, "expected a directory path of 1 to \(maximumPathBytes) bytes without NUL")
@@ -158,13 +163,13 @@ struct BackendDraft {
 
     /// Reads the shared library of a plugin backend. For a built-in backend, returns `nil`, and reports a problem if a
     /// library is configured.
-    private static func library(
+    private static func readLibrary(
         _ fields: Fields, _ factory: BackendFactory?, _ problems: inout ProblemLog
     ) -> Located<String>? {
         let name = BackendFactory.libraryOption
         guard let factory else { return nil }
         guard factory.loadsLibrary else {
-            if let node = fields.node(name) {
+            if let node = fields.jsonNode(name) {
                 problems.report(
                     fields.path(of: name),
                     "the backend \(quoted(factory.type)) does not load a library; remove this setting",
@@ -183,17 +188,17 @@ struct BackendDraft {
 
     /// Reads the backend's options. Reports unknown option names only if the factory, and therefore its list of
     /// options, is known. A plugin's options are checked when the plugin is opened.
-    private static func options(
+    private static func readOptions(
         _ fields: Fields, _ factory: BackendFactory?, _ problems: inout ProblemLog
     ) -> [String: OptionValue]? {
-        var given: [String] = []
-        if case .object(let members) = fields.node("options")?.value { given = members.map(\.name) }
+        var configuredNames: [String] = []
+        if case .object(let members) = fields.jsonNode("options")?.value { configuredNames = members.map(\.name) }
         let loadsLibrary = factory?.loadsLibrary == true
-        let known = loadsLibrary ? given : factory?.options ?? given
-        guard let fields = fields.object("options", known: known, &problems) else { return nil }
+        let knownNames = loadsLibrary ? configuredNames : factory?.options ?? configuredNames
+        guard let fields = fields.object("options", knownNames: knownNames, &problems) else { return nil }
         var options: [String: OptionValue] = [:]
         for name in fields.names {
-            guard let node = fields.node(name) else { continue }
+            guard let node = fields.jsonNode(name) else { continue }
             guard !loadsLibrary || name != BackendFactory.libraryOption else {
                 problems.report(
                     fields.path(of: name), "library is a setting of the backend, not an option; move it out of options",
@@ -207,7 +212,7 @@ struct BackendDraft {
             case .boolean(let value): options[name] = .boolean(value)
             case .null, .array, .object:
                 problems.report(
-                    fields.path(of: name), "expected a string, number or boolean, found \(node.kind)",
+                    fields.path(of: name), "expected a string, number or boolean, found \(node.typeDescription)",
                     at: node.origin)
             }
         }

@@ -20,7 +20,7 @@ package struct AdviceDocument: Codable, Hashable, Sendable {
         package static let isMember: Condition = "is_member"
         package static let isNotMember: Condition = "is_not_member"
         /// The cluster has split into two diverged branches, and the operator chooses to keep the other branch.
-        package static let keepOther: Condition = "keep_other"
+        package static let keepOtherBranch: Condition = "keep_other"
         /// The nodes are stopped, and the operator accepts the recovery plan.
         package static let areStopped: Condition = "are_stopped"
         /// The nodes were restored from copies, or dropped by an earlier recovery.

@@ -14,6 +14,7 @@ package struct HealthDocument: Codable, Hashable, Sendable {
         }
     }
 
+    /// The cluster's health status.
     package struct Verdict: OpenEnum {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }
@@ -211,6 +212,7 @@ package struct ClusterNameDocument: Codable, Hashable, Sendable {
 /// `GET /version`.
 package struct VersionDocument: Codable, Hashable, Sendable {
     package var version: String
+    /// The version of the HTTP API's protocol, `KVVersion.httpProtocol`.
     package var `protocol`: Int
 
     package init(version: String, protocol: Int) {
@@ -220,7 +222,7 @@ package struct VersionDocument: Codable, Hashable, Sendable {
 }
 
 /// `GET /whoami`: the caller's permissions.
-package struct GrantDocument: Codable, Hashable, Sendable {
+package struct PermissionsDocument: Codable, Hashable, Sendable {
     /// The token's name; empty if the cluster does not require tokens.
     package var name: String
     /// `read`, `write` or `admin`.

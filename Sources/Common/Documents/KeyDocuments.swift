@@ -44,6 +44,7 @@ package struct WriteResultDocument: Codable, Hashable, Sendable {
 
     /// A trace of the write through the replicas of its partition.
     package struct Path: Codable, Hashable, Sendable {
+        /// The node that received the client's request.
         package var asked: String
         package var leader: String
         /// The time from the write's arrival to its commit, in milliseconds. This field and `members` are present only
@@ -140,6 +141,7 @@ package struct BatchResultsDocument: Codable, Hashable, Sendable {
         package var title: String?
         package var detail: String?
         package var code: String?
+        /// The number of replicas that are known to have a failed write on disk.
         package var acked: Int?
         package var outcome: String?
         /// The receipt that the client must send to renew or delete a session. Only in the response to `POST /session`.
@@ -169,6 +171,7 @@ package struct ReplicasDocument: Codable, Hashable, Sendable {
         /// The size of the value in bytes.
         package var size: Int?
         package var deleted: Bool?
+        /// The record's checksum, as eight hexadecimal digits.
         package var hash: String?
     }
 

@@ -15,6 +15,7 @@ package struct NodeDocument: Codable, Hashable, Sendable {
         /// The node cannot make writes durable, or the controller rejected it.
         package static let failed: State = "failed"
         package static let down: State = "down"
+        /// The node's heartbeats are overdue, but it is not considered down yet.
         package static let suspect: State = "suspect"
         /// The node is up but limited, for example by a full or hung disk. It keeps its replicas but receives no new
         /// replicas.
@@ -77,6 +78,7 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     @OrNull package var lastHeartbeatMsAgo: Int?
     /// The random ID of the node's data directory, in hexadecimal.
     package var incarnation = "0"
+    /// The number of times that a process has opened the node's data directory.
     package var boot: UInt64 = 0
     package var version = ""
     /// The partitions of which the node has a replica; absent in `GET /nodes`.
@@ -84,6 +86,7 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     /// The number of times that a replica was quarantined as corrupt since the node started. This counter and
     /// `verificationMismatches` are absent until the node detects corruption.
     package var quarantines: UInt64?
+    /// The number of verified reads in which two replicas disagreed.
     package var verificationMismatches: UInt64?
 
     /// Creates a document for a node about which nothing else is known.

@@ -21,6 +21,7 @@ package struct PolicyDocument: Codable, Hashable, Sendable {
         }
     }
 
+    /// Where the policy was set.
     package struct Source: OpenEnum {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }
@@ -98,6 +99,7 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
             /// The node's data directory was restored from an older copy. The node resyncs the partitions for which
             /// other replicas have all the data.
             package static let restoredFromCopy: State = "put_back"
+            /// The node has not responded to the recovery.
             package static let silent: State = "silent"
             /// The node claims to have data, but is not known to be a member. The operator must include or exclude it.
             package static let unverified: State = "unverified"
@@ -129,6 +131,7 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
     package var cluster: String
     /// Whether the recovery has been performed. If `false`, this document describes the plan.
     package var done: Bool
+    /// Whether the cluster needs a recovery.
     package var needed: Bool
     /// The cluster level. Binaries that do not support it cannot be started after the recovery.
     package var level: Int
@@ -210,6 +213,7 @@ package struct BootstrapDocument: Codable, Hashable, Sendable {
 
 /// `POST /alarm/acknowledge`.
 package struct AcknowledgedDocument: Codable, Hashable, Sendable {
+    /// The nodes whose failure had raised the alarm.
     package var acknowledged: [String]
 
     package init(acknowledged: [String]) { self.acknowledged = acknowledged }

@@ -18,15 +18,15 @@ package struct StateChanges: Codable, Hashable, Sendable {
     package init(from old: StateDocument, to new: StateDocument, withTimes timed: StateDocument) {
         if old.health != new.health { health = timed.health }
         if old.work != new.work { work = timed.work }
-        let before = Dictionary(old.nodes.map { ($0.name, $0) }) { first, _ in first }
-        let changed = zip(new.nodes, timed.nodes).filter { before[$0.0.name] != $0.0 }.map(\.1)
-        if !changed.isEmpty { nodes = changed }
-        let gone = Set(before.keys).subtracting(new.nodes.map(\.name))
-        if !gone.isEmpty { removed = gone.sorted() }
+        let oldNodesByName = Dictionary(old.nodes.map { ($0.name, $0) }) { first, _ in first }
+        let changedNodes = zip(new.nodes, timed.nodes).filter { oldNodesByName[$0.0.name] != $0.0 }.map(\.1)
+        if !changedNodes.isEmpty { nodes = changedNodes }
+        let removedNames = Set(oldNodesByName.keys).subtracting(new.nodes.map(\.name))
+        if !removedNames.isEmpty { removed = removedNames.sorted() }
         // The number of partitions is fixed, but before the first map there are none.
-        let moved = new.partitions.indices.filter {
+        let changedPartitions = new.partitions.indices.filter {
             $0 >= old.partitions.count || old.partitions[$0] != new.partitions[$0]
         }
-        if !moved.isEmpty { partitions = moved.map { timed.partitions[$0] } }
+        if !changedPartitions.isEmpty { partitions = changedPartitions.map { timed.partitions[$0] } }
     }
 }

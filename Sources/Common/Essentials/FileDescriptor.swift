@@ -9,7 +9,7 @@ package final class FileDescriptor {
 
     package init(reading path: String) throws {
         descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw POSIXError.last }
+        guard descriptor >= 0 else { throw POSIXError.fromErrno }
     }
 
     /// Creates a temporary file that only its owner can read. The file is unlinked immediately, so that it disappears
@@ -17,7 +17,7 @@ package final class FileDescriptor {
     package init(temporaryIn directory: String) throws {
         var path = Array("\(directory)/.kv-temporary-XXXXXX".utf8CString)
         descriptor = mkstemp(&path)
-        guard descriptor >= 0, unlink(path) == 0 else { throw POSIXError.last }
+        guard descriptor >= 0, unlink(path) == 0 else { throw POSIXError.fromErrno }
     }
 
     deinit { if descriptor >= 0 { close(descriptor) } }
@@ -27,7 +27,7 @@ package final class FileDescriptor {
         try [UInt8](unsafeUninitializedCapacity: limit) { buffer, filled in
             while filled < limit, let start = buffer.baseAddress {
                 let count = Posix.retrying { Glibc.read(descriptor, start + filled, limit - filled) }
-                guard count >= 0 else { throw POSIXError.last }
+                guard count >= 0 else { throw POSIXError.fromErrno }
                 if count == 0 { return }
                 filled += count
             }
@@ -36,11 +36,11 @@ package final class FileDescriptor {
 
     /// Writes all bytes, without a sync.
     package func write(_ bytes: [UInt8]) throws {
-        guard Terminal.writeAll(bytes, to: descriptor) else { throw POSIXError.last }
+        guard Terminal.writeAll(bytes, to: descriptor) else { throw POSIXError.fromErrno }
     }
 
     package func rewind() throws {
-        guard lseek(descriptor, 0, SEEK_SET) == 0 else { throw POSIXError.last }
+        guard lseek(descriptor, 0, SEEK_SET) == 0 else { throw POSIXError.fromErrno }
     }
 }
 
@@ -52,5 +52,5 @@ extension Data {
 }
 
 extension POSIXError {
-    fileprivate static var last: POSIXError { POSIXError(POSIXErrorCode(rawValue: errno) ?? .EIO) }
+    fileprivate static var fromErrno: POSIXError { POSIXError(POSIXErrorCode(rawValue: errno) ?? .EIO) }
 }

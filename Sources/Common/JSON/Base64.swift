@@ -3,18 +3,18 @@
 ///
 /// Foundation is not used because it accepts invalid input: it decodes `QR==`, and turns `====` into a zero byte.
 package enum Base64 {
-    private static let standard = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
-    private static let urlSafe = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_".utf8)
-    private static let standardValues = values(of: standard)
-    private static let urlSafeValues = values(of: urlSafe)
+    private static let standardAlphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
+    private static let urlSafeAlphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_".utf8)
+    private static let standardDecodingTable = decodingTable(for: standardAlphabet)
+    private static let urlSafeDecodingTable = decodingTable(for: urlSafeAlphabet)
     private static let padding = UInt8(ascii: "=")
 
     package static func encode(_ bytes: [UInt8]) -> [UInt8] {
-        encode(bytes, standard, padded: true)
+        encode(bytes, standardAlphabet, padded: true)
     }
 
     package static func encodeURLSafe(_ bytes: [UInt8]) -> [UInt8] {
-        encode(bytes, urlSafe, padded: false)
+        encode(bytes, urlSafeAlphabet, padded: false)
     }
 
     /// Returns `nil` when the text is not base64.
@@ -22,12 +22,12 @@ package enum Base64 {
         guard text.count % 4 == 0 else { return nil }
         var end = text.count
         while end > 0, text.count - end < 2, text[end - 1] == padding { end -= 1 }
-        return decode(text[..<end], standardValues)
+        return decode(text[..<end], standardDecodingTable)
     }
 
     /// Returns `nil` when the text is not URL-safe base64 without padding.
     package static func decodeURLSafe(_ text: [UInt8]) -> [UInt8]? {
-        decode(text[...], urlSafeValues)
+        decode(text[...], urlSafeDecodingTable)
     }
 
     private static func encode(_ bytes: [UInt8], _ alphabet: [UInt8], padded: Bool) -> [UInt8] {
@@ -39,7 +39,7 @@ package enum Base64 {
             var group = UInt32(bytes[index]) << 16
             if count > 1 { group |= UInt32(bytes[index + 1]) << 8 }
             if count > 2 { group |= UInt32(bytes[index + 2]) }
-            for place in 0...count { result.append(alphabet[Int(group >> (18 - 6 * UInt32(place)) & 0x3F)]) }
+            for position in 0...count { result.append(alphabet[Int(group >> (18 - 6 * UInt32(position)) & 0x3F)]) }
             if padded, count < 3 { result.append(contentsOf: repeatElement(padding, count: 3 - count)) }
             index += 3
         }
@@ -51,22 +51,23 @@ package enum Base64 {
         var result = [UInt8]()
         result.reserveCapacity(text.count / 4 * 3 + 2)
         var group: UInt32 = 0
-        var bits: UInt32 = 0
+        var bitCount: UInt32 = 0
         for byte in text {
             let value = values[Int(byte)]
             guard value < 64 else { return nil }
             group = (group << 6 | UInt32(value)) & 0xFFFF
-            bits += 6
-            if bits >= 8 {
-                bits -= 8
-                result.append(UInt8(truncatingIfNeeded: group >> bits))
+            bitCount += 6
+            if bitCount >= 8 {
+                bitCount -= 8
+                result.append(UInt8(truncatingIfNeeded: group >> bitCount))
             }
         }
-        guard group & (1 << bits - 1) == 0 else { return nil }
+        guard group & (1 << bitCount - 1) == 0 else { return nil }
         return result
     }
 
-    private static func values(of alphabet: [UInt8]) -> [UInt8] {
+    /// Maps each byte to its 6-bit value in `alphabet`, or to 0xFF if it is not in the alphabet.
+    private static func decodingTable(for alphabet: [UInt8]) -> [UInt8] {
         var values = [UInt8](repeating: 0xFF, count: 256)
         for (value, byte) in alphabet.enumerated() { values[Int(byte)] = UInt8(value) }
         return values

@@ -81,6 +81,7 @@ package struct ByteSink {
         text.withUTF8 { append(UnsafeRawBufferPointer($0)) }
     }
 
+    /// Appends the number's decimal digits.
     @inlinable
     package mutating func append(decimal number: UInt64) {
         guard number >= 10 else { return append(UInt8(ascii: "0") + UInt8(truncatingIfNeeded: number)) }
@@ -91,8 +92,8 @@ package struct ByteSink {
         }
         extend(by: length) { digits in
             var rest = number
-            for place in (0..<length).reversed() {
-                digits[place] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10)
+            for position in (0..<length).reversed() {
+                digits[position] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10)
                 rest /= 10
             }
         }
@@ -112,8 +113,8 @@ package struct ByteSink {
 /// byte matches. The bit may also be set because a byte at a lower address matches, so only a zero mask is exact.
 @usableFromInline
 package struct EightBytes {
-    @inlinable static var ones: UInt64 { 0x0101_0101_0101_0101 }
-    @inlinable static var highs: UInt64 { 0x8080_8080_8080_8080 }
+    @inlinable static var lowBits: UInt64 { 0x0101_0101_0101_0101 }
+    @inlinable static var highBits: UInt64 { 0x8080_8080_8080_8080 }
 
     @usableFromInline let word: UInt64
 
@@ -126,22 +127,22 @@ package struct EightBytes {
 
     @inlinable @inline(__always)
     package func below(_ limit: UInt8) -> UInt64 {
-        (word &- EightBytes.ones &* UInt64(limit)) & ~word & EightBytes.highs
+        (word &- EightBytes.lowBits &* UInt64(limit)) & ~word & EightBytes.highBits
     }
 
     @inlinable @inline(__always)
     package func equal(to byte: UInt8) -> UInt64 {
-        let difference = word ^ EightBytes.ones &* UInt64(byte)
-        return (difference &- EightBytes.ones) & ~difference & EightBytes.highs
+        let difference = word ^ EightBytes.lowBits &* UInt64(byte)
+        return (difference &- EightBytes.lowBits) & ~difference & EightBytes.highBits
     }
 
     /// The mask of the bytes above 127.
     @inlinable @inline(__always)
-    package var high: UInt64 { word & EightBytes.highs }
+    package var nonASCII: UInt64 { word & EightBytes.highBits }
 
     /// The mask of the bytes that are 127 or above.
     @inlinable @inline(__always)
-    package var delOrNonASCII: UInt64 { (word | (word &+ EightBytes.ones)) & EightBytes.highs }
+    package var delOrNonASCII: UInt64 { (word | (word &+ EightBytes.lowBits)) & EightBytes.highBits }
 }
 
 /// The value of a hexadecimal digit; `nil` for anything else.

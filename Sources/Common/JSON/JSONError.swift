@@ -7,11 +7,11 @@ package struct JSONError: Error, Hashable, Sendable, CustomStringConvertible {
     package var line: Int
     package var column: Int
     /// The kind of syntax error in a malformed string or number, for callers that write their own error messages.
-    package var syntax: Syntax?
+    package var syntaxError: SyntaxError?
 
     package var description: String { "line \(line), column \(column) (byte \(offset)): \(message)" }
 
-    package enum Syntax: Sendable {
+    package enum SyntaxError: Sendable {
         case unterminatedString, unterminatedEscape, controlCharacter, unknownEscape, unpairedSurrogate, missingHexDigit
         case leadingZero, missingDigit
 

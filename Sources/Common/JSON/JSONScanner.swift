@@ -5,45 +5,45 @@ package struct JSONScanner {
     /// The maximum nesting depth of objects and arrays.
     package static let maximumDepth = 16
     /// The maximum number of fields in one object. No document that this project defines has that many.
-    package static let maximumFields = 64
+    package static let maximumFieldCount = 64
 
     private let bytes: UnsafeRawBufferPointer
     package private(set) var offset = 0
     private var depth = 0
     /// The field names of the open objects, for detecting duplicates. The first name of each object is omitted, because
     /// most objects have only one field and then need no array.
-    private var names: [String] = []
+    private var openFieldNames: [String] = []
 
     package init(_ bytes: UnsafeRawBufferPointer) {
         self.bytes = bytes
     }
 
-    /// Reads an object. `member` is called with each field's name, and must read its value.
+    /// Reads an object. `readField` is called with each field's name, and must read its value.
     package mutating func object(
-        _ member: (String, inout JSONScanner) throws(JSONError) -> Void
+        _ readField: (String, inout JSONScanner) throws(JSONError) -> Void
     ) throws(JSONError) {
-        try open(UInt8(ascii: "{"), "an object")
-        var first: String?
-        let outer: Int = names.count
-        defer { names.removeLast(names.count - outer) }
+        try beginContainer(UInt8(ascii: "{"), "an object")
+        var firstName: String?
+        let outerNameCount: Int = openFieldNames.count
+        defer { openFieldNames.removeLast(openFieldNames.count - outerNameCount) }
         if !accept(UInt8(ascii: "}")) {
             repeat {
                 skipSpace()
                 let start = offset
                 let name = try text("a field name")
-                if first == nil {
-                    first = name
+                if firstName == nil {
+                    firstName = name
                 } else {
-                    guard first != name, !names[outer...].contains(name) else {
+                    guard firstName != name, !openFieldNames[outerNameCount...].contains(name) else {
                         throw error("the field \"\(name)\" appears twice", at: start)
                     }
-                    guard names.count - outer + 1 < JSONScanner.maximumFields else {
+                    guard openFieldNames.count - outerNameCount + 1 < JSONScanner.maximumFieldCount else {
                         throw error("the object has too many fields", at: start)
                     }
-                    names.append(name)
+                    openFieldNames.append(name)
                 }
                 try expect(UInt8(ascii: ":"), "':'")
-                try member(name, &self)
+                try readField(name, &self)
             } while accept(UInt8(ascii: ","))
             try expect(UInt8(ascii: "}"), "',' or '}'")
         }
@@ -52,7 +52,7 @@ package struct JSONScanner {
 
     /// Reads an array; `element` reads one element.
     package mutating func array(_ element: (inout JSONScanner) throws(JSONError) -> Void) throws(JSONError) {
-        try open(UInt8(ascii: "["), "an array")
+        try beginContainer(UInt8(ascii: "["), "an array")
         if !accept(UInt8(ascii: "]")) {
             repeat { try element(&self) } while accept(UInt8(ascii: ","))
             try expect(UInt8(ascii: "]"), "',' or ']'")
@@ -61,17 +61,17 @@ package struct JSONScanner {
     }
 
     /// Reads a string and returns its bytes, which are valid UTF-8.
-    /// - Parameter what: the expected value, as an error message describes it.
-    package mutating func string(_ what: StaticString = "a string") throws(JSONError) -> [UInt8] {
-        try expect(UInt8(ascii: "\""), what)
+    /// - Parameter expected: the expected value, as an error message describes it.
+    package mutating func string(_ expected: StaticString = "a string") throws(JSONError) -> [UInt8] {
+        try expect(UInt8(ascii: "\""), expected)
         let start: Int = offset
         guard let plain = try stringWithoutEscapes() else { return try stringWithEscapes(from: start) }
         return [UInt8](plain)
     }
 
     /// Like `string`, but returns a `String`, which needs no allocation if it is short.
-    package mutating func text(_ what: StaticString = "a string") throws(JSONError) -> String {
-        try expect(UInt8(ascii: "\""), what)
+    package mutating func text(_ expected: StaticString = "a string") throws(JSONError) -> String {
+        try expect(UInt8(ascii: "\""), expected)
         let start: Int = offset
         if let plain = try stringWithoutEscapes() { return String(decoding: plain, as: UTF8.self) }
         return String(decoding: try stringWithEscapes(from: start), as: UTF8.self)
@@ -80,13 +80,13 @@ package struct JSONScanner {
     /// Reads the rest of a string. Stops and returns `nil` at the first backslash.
     private mutating func stringWithoutEscapes() throws(JSONError) -> UnsafeRawBufferPointer? {
         let start = offset
-        var high: UInt64 = 0
+        var highBits: UInt64 = 0
         while offset < bytes.count {
             if bytes.count - offset >= 8 {
                 let text = EightBytes(bytes, at: offset)
                 let special = text.below(0x20) | text.equal(to: UInt8(ascii: "\"")) | text.equal(to: UInt8(ascii: "\\"))
                 if special == 0 {
-                    high |= text.high
+                    highBits |= text.nonASCII
                     offset += 8
                     continue
                 }
@@ -94,13 +94,13 @@ package struct JSONScanner {
             let byte = bytes[offset]
             if byte == UInt8(ascii: "\"") {
                 let result = UnsafeRawBufferPointer(rebasing: bytes[start..<offset])
-                try checkText(result, isASCII: high == 0, at: start)
+                try validateUTF8(result, isASCII: highBits == 0, at: start)
                 offset += 1
                 return result
             }
             if byte == UInt8(ascii: "\\") { return nil }
             guard byte >= 0x20 else { throw error(.controlCharacter) }
-            high |= UInt64(byte & 0x80)
+            highBits |= UInt64(byte & 0x80)
             offset += 1
         }
         throw error(.unterminatedString)
@@ -109,7 +109,7 @@ package struct JSONScanner {
     /// Reads a number without fraction or exponent that fits into 64 bits.
     package mutating func integer() throws(JSONError) -> Int64 {
         let start = try startOfNumber()
-        let text = try number()
+        let text = try readNumberText()
         guard let value = Int64(text) else { throw error("expected a 64-bit integer", at: start) }
         return value
     }
@@ -117,7 +117,7 @@ package struct JSONScanner {
     /// Reads any number.
     package mutating func double() throws(JSONError) -> Double {
         let start = try startOfNumber()
-        guard let value = Double(try number()), value.isFinite else {
+        guard let value = Double(try readNumberText()), value.isFinite else {
             throw error("the number is too large", at: start)
         }
         return value
@@ -126,7 +126,7 @@ package struct JSONScanner {
     /// Reads any number and returns it as it is written.
     package mutating func numberText() throws(JSONError) -> String {
         _ = try startOfNumber()
-        return try number()
+        return try readNumberText()
     }
 
     /// Reads `true` or `false`.
@@ -166,9 +166,9 @@ package struct JSONScanner {
         case UInt8(ascii: "{"): try object { (_, json) throws(JSONError) in _ = try json.skipValue() }
         case UInt8(ascii: "["): try array { (json) throws(JSONError) in _ = try json.skipValue() }
         case UInt8(ascii: "\""): _ = try string()
-        case UInt8(ascii: "t"): try word("true")
-        case UInt8(ascii: "f"): try word("false")
-        case UInt8(ascii: "n"): try word("null")
+        case UInt8(ascii: "t"): try expectWord("true")
+        case UInt8(ascii: "f"): try expectWord("false")
+        case UInt8(ascii: "n"): try expectWord("null")
         default: _ = try double()
         }
         return start..<offset
@@ -196,9 +196,9 @@ package struct JSONScanner {
         return JSONError(message: message, offset: position, line: line, column: column)
     }
 
-    private func error(_ syntax: JSONError.Syntax, at position: Int? = nil) -> JSONError {
+    private func error(_ syntax: JSONError.SyntaxError, at position: Int? = nil) -> JSONError {
         var result = error(syntax.message, at: position)
-        result.syntax = syntax
+        result.syntaxError = syntax
         return result
     }
 
@@ -211,7 +211,7 @@ package struct JSONScanner {
         }
     }
 
-    private mutating func word(_ word: StaticString) throws(JSONError) {
+    private mutating func expectWord(_ word: StaticString) throws(JSONError) {
         guard accept(word: word) else { throw error("expected a value") }
     }
 
@@ -225,21 +225,22 @@ package struct JSONScanner {
         return true
     }
 
-    private mutating func expect(_ byte: UInt8, _ what: StaticString) throws(JSONError) {
+    private mutating func expect(_ byte: UInt8, _ expected: StaticString) throws(JSONError) {
         guard accept(byte) else {
-            throw error(offset == bytes.count ? "unexpected end of input; expected \(what)" : "expected \(what)")
+            throw error(
+                offset == bytes.count ? "unexpected end of input; expected \(expected)" : "expected \(expected)")
         }
     }
 
-    private mutating func open(_ byte: UInt8, _ what: StaticString) throws(JSONError) {
-        try expect(byte, what)
+    private mutating func beginContainer(_ byte: UInt8, _ expected: StaticString) throws(JSONError) {
+        try expect(byte, expected)
         depth += 1
         guard depth <= JSONScanner.maximumDepth else {
             throw error("the document is nested more than \(JSONScanner.maximumDepth) levels deep")
         }
     }
 
-    private func checkText(_ text: some Sequence<UInt8>, isASCII: Bool, at start: Int) throws(JSONError) {
+    private func validateUTF8(_ text: some Sequence<UInt8>, isASCII: Bool, at start: Int) throws(JSONError) {
         guard !isASCII, String(validating: text, as: UTF8.self) == nil else { return }
         throw error("the string is not valid UTF-8", at: start)
     }
@@ -257,30 +258,30 @@ extension JSONScanner {
     }
 
     /// Reads the text of a number in the syntax of RFC 8259.
-    private mutating func number() throws(JSONError) -> String {
+    private mutating func readNumberText() throws(JSONError) -> String {
         let start = offset
         if bytes[offset] == UInt8(ascii: "-") { offset += 1 }
         if offset < bytes.count, bytes[offset] == UInt8(ascii: "0") {
             offset += 1
             guard !isDigit(offset) else { throw error(.leadingZero, at: start) }
         } else {
-            try digits()
+            try skipDigits()
         }
         if offset < bytes.count, bytes[offset] == UInt8(ascii: ".") {
             offset += 1
-            try digits()
+            try skipDigits()
         }
         if offset < bytes.count, bytes[offset] | 0x20 == UInt8(ascii: "e") {
             offset += 1
             if offset < bytes.count, bytes[offset] == UInt8(ascii: "+") || bytes[offset] == UInt8(ascii: "-") {
                 offset += 1
             }
-            try digits()
+            try skipDigits()
         }
         return String(decoding: bytes[start..<offset], as: UTF8.self)
     }
 
-    private mutating func digits() throws(JSONError) {
+    private mutating func skipDigits() throws(JSONError) {
         guard isDigit(offset) else { throw error(.missingDigit) }
         while isDigit(offset) { offset += 1 }
     }
@@ -296,28 +297,28 @@ extension JSONScanner {
     /// Reads the rest of a string that began at `start`, continuing at its first backslash.
     private mutating func stringWithEscapes(from start: Int) throws(JSONError) -> [UInt8] {
         var result = [UInt8](bytes[start..<offset])
-        var high: UInt8 = 0
-        for byte in result { high |= byte }
+        var highBits: UInt8 = 0
+        for byte in result { highBits |= byte }
         while offset < bytes.count {
             let byte = bytes[offset]
             offset += 1
             switch byte {
             case UInt8(ascii: "\""):
-                try checkText(result, isASCII: high < 0x80, at: start)
+                try validateUTF8(result, isASCII: highBits < 0x80, at: start)
                 return result
             case UInt8(ascii: "\\"):
-                try escape(into: &result)
+                try decodeEscape(into: &result)
             case 0..<0x20:
                 throw error(.controlCharacter, at: offset - 1)
             default:
-                high |= byte
+                highBits |= byte
                 result.append(byte)
             }
         }
         throw error(.unterminatedString)
     }
 
-    private mutating func escape(into result: inout [UInt8]) throws(JSONError) {
+    private mutating func decodeEscape(into result: inout [UInt8]) throws(JSONError) {
         guard offset < bytes.count else { throw error(.unterminatedEscape) }
         let letter = bytes[offset]
         offset += 1
@@ -328,20 +329,20 @@ extension JSONScanner {
         case UInt8(ascii: "n"): result.append(0x0A)
         case UInt8(ascii: "r"): result.append(0x0D)
         case UInt8(ascii: "t"): result.append(0x09)
-        case UInt8(ascii: "u"): try unicode(into: &result)
+        case UInt8(ascii: "u"): try decodeUnicodeEscape(into: &result)
         default: throw error(.unknownEscape, at: offset - 2)
         }
     }
 
-    private mutating func unicode(into result: inout [UInt8]) throws(JSONError) {
+    private mutating func decodeUnicodeEscape(into result: inout [UInt8]) throws(JSONError) {
         let start = offset - 2
-        var scalar = UInt32(try fourHexDigits())
+        var scalar = UInt32(try readFourHexDigits())
         if scalar & 0xFC00 == 0xD800 {
             guard bytes.count - offset >= 2, bytes[offset] == UInt8(ascii: "\\"),
                 bytes[offset + 1] == UInt8(ascii: "u")
             else { throw error(.unpairedSurrogate, at: start) }
             offset += 2
-            let low = UInt32(try fourHexDigits())
+            let low = UInt32(try readFourHexDigits())
             guard low & 0xFC00 == 0xDC00 else { throw error(.unpairedSurrogate, at: start) }
             scalar = 0x10000 + (scalar & 0x3FF) << 10 + (low & 0x3FF)
         }
@@ -351,7 +352,7 @@ extension JSONScanner {
         result.append(contentsOf: UTF8.encode(character).map { Array($0) } ?? [])
     }
 
-    private mutating func fourHexDigits() throws(JSONError) -> UInt16 {
+    private mutating func readFourHexDigits() throws(JSONError) -> UInt16 {
         guard bytes.count - offset >= 4 else { throw error(.missingHexDigit) }
         var value: UInt16 = 0
         for _ in 0..<4 {

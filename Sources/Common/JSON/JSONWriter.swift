@@ -24,7 +24,7 @@ package struct JSONWriter {
 
     /// Writes a field's name, which must be ASCII that needs no escaping.
     package mutating func name(_ name: StaticString) {
-        separate()
+        writeSeparator()
         bytes.append(UInt8(ascii: "\""))
         bytes.append(name)
         bytes.append("\":")
@@ -32,21 +32,21 @@ package struct JSONWriter {
     }
 
     package mutating func string(_ text: String) {
-        separate()
+        writeSeparator()
         var text = text
-        text.withUTF8 { escape(UnsafeRawBufferPointer($0)) }
+        text.withUTF8 { writeQuoted(UnsafeRawBufferPointer($0)) }
     }
 
     /// Writes UTF-8 bytes as a string.
     /// - Parameter text: must be valid UTF-8.
     package mutating func string(utf8 text: [UInt8]) {
-        separate()
-        text.withUnsafeBytes { escape($0) }
+        writeSeparator()
+        text.withUnsafeBytes { writeQuoted($0) }
     }
 
     /// Writes the version's text form.
     package mutating func string(_ version: Version) {
-        separate()
+        writeSeparator()
         bytes.append(UInt8(ascii: "\""))
         bytes.append(version)
         bytes.append(UInt8(ascii: "\""))
@@ -54,32 +54,32 @@ package struct JSONWriter {
 
     package mutating func integer(_ number: Int) {
         guard number >= 0 else { return integer(Int64(number)) }
-        separate()
+        writeSeparator()
         bytes.append(decimal: UInt64(number))
     }
 
     package mutating func integer(_ number: some BinaryInteger) {
-        separate()
-        if let natural = UInt64(exactly: number) {
-            bytes.append(decimal: natural)
+        writeSeparator()
+        if let unsigned = UInt64(exactly: number) {
+            bytes.append(decimal: unsigned)
         } else {
             bytes.append(text: String(number))
         }
     }
 
     package mutating func boolean(_ value: Bool) {
-        separate()
+        writeSeparator()
         bytes.append(value ? "true" : "false")
     }
 
     package mutating func null() {
-        separate()
+        writeSeparator()
         bytes.append("null")
     }
 
     /// Writes bytes that are already JSON.
     package mutating func raw(_ json: [UInt8]) {
-        separate()
+        writeSeparator()
         bytes.append(json)
     }
 
@@ -90,7 +90,7 @@ package struct JSONWriter {
     }
 
     private mutating func open(_ byte: UInt8) {
-        separate()
+        writeSeparator()
         bytes.append(byte)
         needsComma = false
     }
@@ -100,22 +100,22 @@ package struct JSONWriter {
         needsComma = true
     }
 
-    private mutating func separate() {
+    private mutating func writeSeparator() {
         if needsComma { bytes.append(UInt8(ascii: ",")) }
         needsComma = true
     }
 
     /// Writes a quoted string, copying each run that needs no escaping in one step.
-    private mutating func escape(_ text: UnsafeRawBufferPointer) {
+    private mutating func writeQuoted(_ text: UnsafeRawBufferPointer) {
         bytes.append(UInt8(ascii: "\""))
         defer { bytes.append(UInt8(ascii: "\"")) }
         // The loop has no branch, so that the compiler can vectorise it; most texts need no escapes.
-        var escapes: UInt8 = 0
+        var needsEscaping: UInt8 = 0
         for byte in text {
             let isSpecial = byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\")
-            escapes |= (byte < 0x20 ? 1 : 0) | (isSpecial ? 1 : 0)
+            needsEscaping |= (byte < 0x20 ? 1 : 0) | (isSpecial ? 1 : 0)
         }
-        guard escapes != 0 else { return bytes.append(text) }
+        guard needsEscaping != 0 else { return bytes.append(text) }
         var start = 0
         for index in 0..<text.count {
             let byte = text[index]
@@ -132,14 +132,14 @@ package struct JSONWriter {
                 bytes.extend(by: 6) { escape in
                     (escape[0], escape[1]) = (UInt8(ascii: "\\"), UInt8(ascii: "u"))
                     (escape[2], escape[3]) = (UInt8(ascii: "0"), UInt8(ascii: "0"))
-                    (escape[4], escape[5]) = (JSONWriter.hexadecimal(byte >> 4), JSONWriter.hexadecimal(byte & 0xF))
+                    (escape[4], escape[5]) = (JSONWriter.hexDigit(byte >> 4), JSONWriter.hexDigit(byte & 0xF))
                 }
             }
         }
         if start < text.count { bytes.append(UnsafeRawBufferPointer(rebasing: text[start...])) }
     }
 
-    private static func hexadecimal(_ nibble: UInt8) -> UInt8 {
+    private static func hexDigit(_ nibble: UInt8) -> UInt8 {
         nibble < 10 ? UInt8(ascii: "0") + nibble : UInt8(ascii: "a") + nibble - 10
     }
 }

@@ -3,9 +3,11 @@ package import KVProtocols
 
 /// The response to `GET /backup`: the backup features that the cluster offers to this client.
 package struct BackupSupport: Codable, Sendable {
+    /// The number of partitions.
     package let partitions: Int
     /// Whether the cluster level allows point-in-time scans and version floors (lower bounds for new versions).
     package let isAvailable: Bool
+    /// Whether the client's token permits setting a version floor, which requires write permission for all keys.
     package let mayRaiseVersions: Bool
     /// The cluster level. Release 0.2.0 does not send it.
     package let level: Int?
@@ -28,6 +30,7 @@ package struct BackupSupport: Codable, Sendable {
 /// records keep the checksums with which they were stored.
 package struct BackupPage: Sendable {
     package enum State: String, Codable, Sendable {
+        /// Whether further pages follow (`more`), or this is the partition's last page (`complete`).
         case more, complete
         /// The scan no longer exists (`lost`), or keys were overwritten faster than the client fetched their old values
         /// (`overflowed`). The client must discard the partition's pages and restart its scan.
@@ -39,6 +42,7 @@ package struct BackupPage: Sendable {
         package let cursor: String?
         /// The ballot counter (first component) of the versions that the partition currently assigns.
         package let counter: UInt64?
+        /// The number of records that follow the header.
         package let records: Int
     }
 
@@ -67,7 +71,7 @@ package struct BackupPage: Sendable {
 
     /// Parses and verifies the records.
     package func records() throws -> [SnapshotRecord] {
-        let records = try SnapshotReader.records(Array(payload))
+        let records = try SnapshotReader.decodeRecords(Array(payload))
         guard records.count == header.records else { throw SnapshotError(.truncated, "a backup page is truncated") }
         return records
     }

@@ -15,11 +15,11 @@ enum SnapshotFormat {
     static let magic = Array("KVSNAP1\n".utf8)
     static let version = 1
     /// The target size of a frame of records. A frame is larger if a single record exceeds this size.
-    static let frameBytes = 256 << 10
+    static let targetFrameBytes = 256 << 10
     /// The maximum frame length in a valid snapshot: enough for the longest value with its key and headers.
     static let maximumFrameLength = (64 << 20) + 4096
 
-    enum Kind {
+    enum FrameKind {
         static let head: UInt8 = 1
         static let records: UInt8 = 2
         static let end: UInt8 = 3
@@ -33,9 +33,9 @@ enum SnapshotFormat {
         bytes += record.value ?? []
     }
 
-    static func checksum(_ number: UInt64, _ kind: UInt8, _ payload: [UInt8]) -> UInt32 {
+    static func checksum(_ frameNumber: UInt64, _ kind: UInt8, _ payload: [UInt8]) -> UInt32 {
         var crc = CRC32C()
-        crc.update(number)
+        crc.update(frameNumber)
         crc.update(UInt64(kind) << 32 | UInt64(payload.count))
         crc.update(payload)
         return crc.value
@@ -97,7 +97,7 @@ public struct SnapshotEnd: Hashable, Sendable, Codable {
 
     public init() {}
 
-    mutating func count(_ key: Key, _ record: Record) {
+    mutating func addToTotals(_ key: Key, _ record: Record) {
         records += 1
         bytes += UInt64(key.bytes.count + (record.value?.count ?? 0))
         guard let value = record.value else { return tombstones += 1 }

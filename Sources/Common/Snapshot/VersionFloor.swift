@@ -7,19 +7,19 @@
 package enum VersionFloor {
     /// How far the original cluster's counters may advance after the backup. An election adds 1, and `kv recover` adds
     /// at most 10^12.
-    private static let margin: UInt64 = 10_000_000_000_000
+    private static let maximumAdvance: UInt64 = 10_000_000_000_000
     /// The size of a generation. 450 generations fit below 2^53, beyond which programs that parse versions as
     /// floating-point numbers lose precision.
-    private static let generation = 2 * margin
-    private static let limit: UInt64 = 1 << 61
+    private static let generationSize = 2 * maximumAdvance
+    private static let counterLimit: UInt64 = 1 << 61
 
     /// Returns the first counter for the restored cluster.
     /// - Parameters:
     ///   - counter: the highest counter that the original cluster is known to have used.
     ///   - now: milliseconds since 1970. The result exceeds the original's counters even if the clock is wrong.
     /// - Returns: `nil` if no generation is left.
-    package static func above(_ counter: UInt64, now: UInt64) -> UInt64? {
-        guard counter < limit - 2 * generation else { return nil }
-        return ((counter + margin) / generation + 1) * generation + min(now, margin - 1)
+    package static func firstCounterAbove(_ counter: UInt64, now: UInt64) -> UInt64? {
+        guard counter < counterLimit - 2 * generationSize else { return nil }
+        return ((counter + maximumAdvance) / generationSize + 1) * generationSize + min(now, maximumAdvance - 1)
     }
 }

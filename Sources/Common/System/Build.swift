@@ -7,7 +7,7 @@ package enum Build {
     #endif
 
     /// A warning for benchmark commands to print if this binary's results would be misleading.
-    package static var warning: String? {
+    package static var benchmarkWarning: String? {
         isOptimized ? nil : "this binary is unoptimized, so the results are too slow; measure with that of `make build`"
     }
 }

@@ -15,11 +15,11 @@ package struct DirectoryTree {
         return bytes
     }
 
-    /// Makes all directory entries durable, and also all file contents if `files` is set.
-    package func sync(files: Bool) throws(StorageError) {
+    /// Makes all directory entries durable, and also all file contents if `includingFiles` is set.
+    package func sync(includingFiles: Bool) throws(StorageError) {
         try Self.walk(root) { path, status throws(StorageError) in
             if status.st_mode & S_IFMT == S_IFDIR { return try Posix.syncDirectory(path) }
-            guard files, status.st_mode & S_IFMT == S_IFREG else { return }
+            guard includingFiles, status.st_mode & S_IFMT == S_IFREG else { return }
             let descriptor = try Posix.open(path, O_RDONLY, "open the file")
             defer { _ = Posix.close(descriptor) }
             guard fsync(descriptor) == 0 else { throw Posix.error("sync the file", path: path) }
@@ -33,7 +33,7 @@ package struct DirectoryTree {
         do throws(StorageError) {
             guard lstat(path, &status) == 0 else { throw Posix.error("inspect the file", path: path) }
             if status.st_mode & S_IFMT == S_IFDIR {
-                for name in try SystemDisk().names(in: path).sorted() { try walk("\(path)/\(name)", visit) }
+                for name in try SystemDisk().entryNames(in: path).sorted() { try walk("\(path)/\(name)", visit) }
             }
             try visit(path, status)
         } catch  where error.cause == "ENOENT" {

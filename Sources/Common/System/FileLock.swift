@@ -10,22 +10,24 @@ package final class FileLock: StorageLock, @unchecked Sendable {
     private var descriptor: Int32
 
     /// Takes the lock without waiting, and creates the file (mode 0600) if it is missing.
-    /// - Parameter conflict: builds the message of the `.inUse` error from the holder's process ID.
-    package init(_ path: String, conflict: (String) -> String) throws(StorageError) {
+    /// - Parameter conflictMessage: builds the message of the `.inUse` error from the holder's process ID.
+    package init(_ path: String, conflictMessage: (String) -> String) throws(StorageError) {
         descriptor = try Posix.open(path, O_RDWR | O_CREAT, "open the lock file")
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
-            let number = errno
-            guard number == EWOULDBLOCK else { throw Posix.error("lock the file", path: path, number: number) }
-            let holder = try FileLock.holder(descriptor, path: path)
-            throw StorageError(.inUse, conflict(holder.isEmpty ? "(unknown)" : holder), path: path)
+            let errorNumber = errno
+            guard errorNumber == EWOULDBLOCK else {
+                throw Posix.error("lock the file", path: path, number: errorNumber)
+            }
+            let holder = try FileLock.readHolderID(descriptor, path: path)
+            throw StorageError(.inUse, conflictMessage(holder.isEmpty ? "(unknown)" : holder), path: path)
         }
-        try writeHolder(path)
+        try writeHolderID(path)
     }
 
     /// Writes this process's ID to the lock file. The old content is overwritten before the file is truncated, because
     /// on a full disk an emptied file could not grow again. If there is no space or the block is bad, the file is left
     /// empty, but the lock still works.
-    private func writeHolder(_ path: String) throws(StorageError) {
+    private func writeHolderID(_ path: String) throws(StorageError) {
         let text = Array("\(getpid())\n".utf8)
         let isWritten = pwrite(descriptor, text, text.count, 0) == text.count
         guard isWritten || [ENOSPC, EDQUOT, EIO].contains(errno) else {
@@ -47,7 +49,7 @@ package final class FileLock: StorageLock, @unchecked Sendable {
         descriptor = -1
     }
 
-    private static func holder(_ descriptor: Int32, path: String) throws(StorageError) -> String {
+    private static func readHolderID(_ descriptor: Int32, path: String) throws(StorageError) -> String {
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 64, alignment: 1)
         defer { buffer.deallocate() }
         let count = try Posix.read(descriptor, at: 0, into: buffer, path: path)

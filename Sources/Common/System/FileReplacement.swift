@@ -9,12 +9,12 @@ import KVProtocols
 package final class FileReplacement {
     /// The temporary file's suffix for a path that a user chose. The default suffix, ".new", could collide with one of
     /// the user's files.
-    package static let privateSuffix = ".kv-partial"
+    package static let userPathSuffix = ".kv-partial"
 
     private let disk: any StorageDisk
     private let file: any StorageFile
     private let path: String
-    private let temporary: String
+    private let temporaryPath: String
     private var offset = 0
 
     /// Starts a replacement, which must end with `commit` or `abandon`.
@@ -28,7 +28,7 @@ package final class FileReplacement {
         file = try Self.create(path + suffix, length: length, on: disk)
         self.disk = disk
         self.path = path
-        temporary = path + suffix
+        temporaryPath = path + suffix
     }
 
     /// Replaces the file with `bytes`. Durable on return; after an error the file has the old or the new content.
@@ -57,7 +57,7 @@ package final class FileReplacement {
     package func commit() throws(StorageError) {
         defer { file.close() }
         try file.sync()
-        try disk.rename(temporary, to: path)
+        try disk.rename(temporaryPath, to: path)
         try disk.syncDirectory(parentDirectory(of: path))
     }
 
@@ -65,7 +65,7 @@ package final class FileReplacement {
     package func abandon() {
         file.close()
         do {
-            try disk.remove(temporary)
+            try disk.remove(temporaryPath)
         } catch {
             // The caller reports the original failure, and the next replacement deletes any leftover file.
         }

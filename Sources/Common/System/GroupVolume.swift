@@ -9,8 +9,9 @@ package enum GroupVolume {
     /// permissions of such a volume.
     package static func imposedPermissions(ofDirectory path: String) -> UInt32 {
         var status: stat = stat()
-        let signature: mode_t = S_ISGID | S_IRWXG
-        guard stat(path, &status) == 0, status.st_mode & signature == signature, isMember(of: status.st_gid) else {
+        let groupVolumeBits: mode_t = S_ISGID | S_IRWXG
+        guard stat(path, &status) == 0, status.st_mode & groupVolumeBits == groupVolumeBits, isMember(of: status.st_gid)
+        else {
             return 0
         }
         return status.st_uid == geteuid() ? 0o070 : 0o075

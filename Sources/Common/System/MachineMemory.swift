@@ -3,9 +3,9 @@ import Glibc
 /// Finds how much memory this process may use.
 package enum MachineMemory {
     /// The lowest of the physical memory and the limits of the process's control groups, in bytes.
-    package static var bytes: Int? {
-        let (pages, size) = (sysconf(Int32(_SC_PHYS_PAGES)), sysconf(Int32(_SC_PAGESIZE)))
-        let physical: Int? = pages > 0 && size > 0 ? pages * size : nil
+    package static var limitBytes: Int? {
+        let (pages, pageSize) = (sysconf(Int32(_SC_PHYS_PAGES)), sysconf(Int32(_SC_PAGESIZE)))
+        let physical: Int? = pages > 0 && pageSize > 0 ? pages * pageSize : nil
         return [physical, cgroupLimit(reading: contents)].compactMap { $0 }.min()
     }
 
@@ -19,10 +19,10 @@ package enum MachineMemory {
             guard fields.count == 3, fields[1].isEmpty || fields[1].split(separator: ",").contains("memory") else {
                 continue
             }
-            for mount in mounts where mount.isUnified == fields[1].isEmpty {
+            for mount in mounts where mount.isCgroupV2 == fields[1].isEmpty {
                 // Spellings of "no limit", such as "max", either do not parse as integers or are huge.
                 limits += mount.limitFiles(of: fields[2]).compactMap { file in
-                    read(file).flatMap(limit)
+                    read(file).flatMap(parseLimit)
                 }
             }
         }
@@ -31,40 +31,43 @@ package enum MachineMemory {
 
     /// Parses the limit in a cgroup file. With cgroup v1, a container cannot see its ancestors' files, but
     /// `memory.stat` has the lowest of their limits.
-    private static func limit(in text: String) -> Int? {
+    private static func parseLimit(in text: String) -> Int? {
         let (lines, name) = (text.split(separator: "\n"), "hierarchical_memory_limit ")
         return (lines.first { $0.hasPrefix(name) }?.dropFirst(name.count) ?? lines.first).flatMap { Int($0) }
     }
 
     /// A cgroup file system that can have memory limits.
     private struct Mount {
-        let isUnified: Bool
+        let isCgroupV2: Bool
         /// The path components of the cgroup at the mount point. In a container, this is often the container's cgroup.
-        private let root: [Substring]
-        private let point: Substring
+        private let rootCgroup: [Substring]
+        private let mountPoint: Substring
 
         init?(_ line: Substring) {
             let fields = line.split(separator: " ")
             guard let dash = fields.firstIndex(of: "-"), dash > 4, dash + 3 < fields.count else { return nil }
-            isUnified = fields[dash + 1] == "cgroup2"
-            let hasMemory = fields[dash + 1] == "cgroup" && fields[dash + 3].split(separator: ",").contains("memory")
-            guard isUnified || hasMemory else { return nil }
-            root = fields[3].split(separator: "/")
-            point = fields[4]
+            isCgroupV2 = fields[dash + 1] == "cgroup2"
+            let hasMemoryController =
+                fields[dash + 1] == "cgroup" && fields[dash + 3].split(separator: ",").contains("memory")
+            guard isCgroupV2 || hasMemoryController else { return nil }
+            rootCgroup = fields[3].split(separator: "/")
+            mountPoint = fields[4]
         }
 
+        /// The paths of the files that may hold a memory limit, for `group` and its ancestors within this mount.
         func limitFiles(of group: Substring) -> [String] {
             let path = group.split(separator: "/")
-            let below = path.starts(with: root) ? Array(path.dropFirst(root.count)) : []
+            let relativePath = path.starts(with: rootCgroup) ? Array(path.dropFirst(rootCgroup.count)) : []
             // Above `memory.high`, the kernel throttles the process so heavily that it is effectively down.
             let names: [Substring] =
-                isUnified ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes", "memory.stat"]
-            return (0...below.count).flatMap { depth in
-                names.map { ([point] + below[..<depth] + [$0]).joined(separator: "/") }
+                isCgroupV2 ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes", "memory.stat"]
+            return (0...relativePath.count).flatMap { depth in
+                names.map { ([mountPoint] + relativePath[..<depth] + [$0]).joined(separator: "/") }
             }
         }
     }
 
+    /// Reads a text file; `nil` if it cannot be read.
     static func contents(of path: String) -> String? {
         let descriptor = Int32(Posix.retrying { Int(open(path, O_RDONLY | O_CLOEXEC)) })
         guard descriptor >= 0 else { return nil }

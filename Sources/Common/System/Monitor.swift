@@ -6,10 +6,10 @@ import Glibc
 /// Safe as `@unchecked Sendable`, because `state` is accessed only while `mutex` is held.
 package final class Monitor<State>: @unchecked Sendable {
     private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
-    private let changed = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
+    private let condition = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
     private var state: State
     /// The number of threads inside `wait`. If there are none, a change needs no system call.
-    private var waiting = 0
+    private var waiterCount = 0
 
     package init(_ state: sending State) {
         self.state = state
@@ -17,14 +17,14 @@ package final class Monitor<State>: @unchecked Sendable {
         var attributes = pthread_condattr_t()
         pthread_condattr_init(&attributes)
         pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC)
-        pthread_cond_init(changed, &attributes)
+        pthread_cond_init(condition, &attributes)
         pthread_condattr_destroy(&attributes)
     }
 
     deinit {
-        pthread_cond_destroy(changed)
+        pthread_cond_destroy(condition)
         pthread_mutex_destroy(mutex)
-        changed.deallocate()
+        condition.deallocate()
         mutex.deallocate()
     }
 
@@ -33,12 +33,12 @@ package final class Monitor<State>: @unchecked Sendable {
         pthread_mutex_lock(mutex)
         defer { pthread_mutex_unlock(mutex) }
         let result = body(&state)
-        if waiting > 0 { pthread_cond_broadcast(changed) }
+        if waiterCount > 0 { pthread_cond_broadcast(condition) }
         return result
     }
 
     /// Runs `body` exclusively, without waking any thread. Use `update` for a change that a thread may be waiting for.
-    package func look<Result>(_ body: (inout State) -> Result) -> Result {
+    package func withState<Result>(_ body: (inout State) -> Result) -> Result {
         pthread_mutex_lock(mutex)
         defer { pthread_mutex_unlock(mutex) }
         return body(&state)
@@ -50,9 +50,9 @@ package final class Monitor<State>: @unchecked Sendable {
         defer { pthread_mutex_unlock(mutex) }
         while true {
             if let result = body(&state) { return result }
-            waiting += 1
-            pthread_cond_wait(changed, mutex)
-            waiting -= 1
+            waiterCount += 1
+            pthread_cond_wait(condition, mutex)
+            waiterCount -= 1
         }
     }
 
@@ -63,11 +63,11 @@ package final class Monitor<State>: @unchecked Sendable {
         let deadline = ContinuousClock.now + .milliseconds(milliseconds)
         while true {
             if let result = body(&state) { return result }
-            let left = deadline - ContinuousClock.now
-            guard left > .zero else { return nil }
-            waiting += 1
-            waitForChange(left)
-            waiting -= 1
+            let remaining = deadline - ContinuousClock.now
+            guard remaining > .zero else { return nil }
+            waiterCount += 1
+            waitForChange(remaining)
+            waiterCount -= 1
         }
     }
 
@@ -76,6 +76,6 @@ package final class Monitor<State>: @unchecked Sendable {
         let nanoseconds = Int(attoseconds / 1_000_000_000)
         let sum = Int(Clocks.monotonicNanoseconds()) + nanoseconds
         var until = timespec(tv_sec: Int(seconds) + sum / 1_000_000_000, tv_nsec: sum % 1_000_000_000)
-        pthread_cond_timedwait(changed, mutex, &until)
+        pthread_cond_timedwait(condition, mutex, &until)
     }
 }

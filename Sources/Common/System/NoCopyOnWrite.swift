@@ -7,19 +7,19 @@ import Glibc
 /// without copy-on-write lose btrfs's checksums, but every record and the journal have their own checksums.
 enum NoCopyOnWrite {
     /// `FS_NOCOW_FL`, `FS_IOC_GETFLAGS` and `FS_IOC_SETFLAGS`, macros that Swift can't import.
-    private static let flag: Int32 = 0x0080_0000
-    private static let readFlags: UInt = 0x8008_6601
-    private static let writeFlags: UInt = 0x4008_6602
+    private static let noCopyOnWriteFlag: Int32 = 0x0080_0000
+    private static let getFlagsRequest: UInt = 0x8008_6601
+    private static let setFlagsRequest: UInt = 0x4008_6602
 
     /// Disables copy-on-write for the files and subdirectories that are created in the directory from now on. File
     /// systems other than btrfs reject the flag.
-    static func enable(in directory: String) {
+    static func apply(to directory: String) {
         let descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { return }
         defer { close(descriptor) }
         var flags: Int32 = 0
-        guard ioctl(descriptor, readFlags, &flags) == 0, flags & flag == 0 else { return }
-        flags |= flag
-        _ = ioctl(descriptor, writeFlags, &flags)
+        guard ioctl(descriptor, getFlagsRequest, &flags) == 0, flags & noCopyOnWriteFlag == 0 else { return }
+        flags |= noCopyOnWriteFlag
+        _ = ioctl(descriptor, setFlagsRequest, &flags)
     }
 }

@@ -68,14 +68,16 @@ package enum Posix {
         _ descriptor: Int32, at offset: Int, into buffer: UnsafeMutableRawBufferPointer, path: String
     ) throws(StorageError) -> Int {
         guard let base = buffer.baseAddress else { return 0 }
-        var done = 0
-        while done < buffer.count {
-            let count = retrying { pread(descriptor, base + done, buffer.count - done, off_t(offset + done)) }
+        var totalBytes = 0
+        while totalBytes < buffer.count {
+            let count = retrying {
+                pread(descriptor, base + totalBytes, buffer.count - totalBytes, off_t(offset + totalBytes))
+            }
             guard count >= 0 else { throw error("read the file", path: path) }
             if count == 0 { break }
-            done += count
+            totalBytes += count
         }
-        return done
+        return totalBytes
     }
 
     private static func posixOpen(_ path: String, _ flags: Int32, _ mode: mode_t) -> Int32 {

@@ -16,7 +16,7 @@ package struct ProcessUsage {
         systemMicroseconds = usage.ru_stime.tv_sec * 1_000_000 + usage.ru_stime.tv_usec
         let text: String = MachineMemory.contents(of: "/proc/self/statm") ?? ""
         let pages: [Int] = text.split(separator: " ").compactMap { Int($0) }
-        let size: Int = sysconf(Int32(_SC_PAGESIZE))
-        memory = pages.count > 2 ? (pages[1] * size, (pages[1] - pages[2]) * size) : nil
+        let pageSize: Int = sysconf(Int32(_SC_PAGESIZE))
+        memory = pages.count > 2 ? (pages[1] * pageSize, (pages[1] - pages[2]) * pageSize) : nil
     }
 }

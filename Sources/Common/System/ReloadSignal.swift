@@ -3,10 +3,10 @@ import Synchronization
 
 /// Handles SIGHUP, with which operators make a server reload its files.
 package enum ReloadSignal {
-    private static let received = Atomic(0)
+    private static let receivedCount = Atomic(0)
 
     /// The number of signals received. It stays 0 unless `install` was called.
-    package static var count: Int { received.load(ordering: .relaxed) }
+    package static var count: Int { receivedCount.load(ordering: .relaxed) }
 
     /// Installs a handler that counts the signal instead of exiting. Keeps any handler that the application has
     /// installed.
@@ -18,6 +18,6 @@ package enum ReloadSignal {
         guard action.__sigaction_handler.sa_handler == nil || isIgnored else { return }
         // Initialize the counter now, because lazy initialization is not safe inside a signal handler.
         _ = count
-        signal(SIGHUP) { _ in ReloadSignal.received.add(1, ordering: .relaxed) }
+        signal(SIGHUP) { _ in ReloadSignal.receivedCount.add(1, ordering: .relaxed) }
     }
 }

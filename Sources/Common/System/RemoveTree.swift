@@ -11,6 +11,6 @@ package func removeTree(_ path: String) throws(StorageError) {
     }
     let disk = SystemDisk()
     guard status.st_mode & S_IFMT == S_IFDIR else { return try disk.remove(path) }
-    for name in try disk.names(in: path) { try removeTree("\(path)/\(name)") }
+    for name in try disk.entryNames(in: path) { try removeTree("\(path)/\(name)") }
     guard rmdir(path) == 0 else { throw Posix.error("remove the directory", path: path) }
 }

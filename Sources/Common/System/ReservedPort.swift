@@ -17,12 +17,13 @@ package final class ReservedPort: Sendable {
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
         address.sin_addr.s_addr = INADDR_LOOPBACK.bigEndian
-        var (length, isOn) = (socklen_t(MemoryLayout<sockaddr_in>.size), Int32(1))
+        var (length, reuseAddress) = (socklen_t(MemoryLayout<sockaddr_in>.size), Int32(1))
         let isBound = withUnsafeMutablePointer(to: &address) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { generic in
                 descriptor >= 0 && bind(descriptor, generic, length) == 0
                     && getsockname(descriptor, generic, &length) == 0
-                    && setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isOn, socklen_t(MemoryLayout<Int32>.size)) == 0
+                    && setsockopt(
+                        descriptor, SOL_SOCKET, SO_REUSEADDR, &reuseAddress, socklen_t(MemoryLayout<Int32>.size)) == 0
             }
         }
         guard isBound else {

@@ -21,15 +21,15 @@ package struct SpawnedProcess {
         (id, input, output) = try Self.spawnLock.locked { _ throws(StorageError) in
             let input = try Self.makePipe()
             defer { close(input.read) }
-            var opened = [input.write]
+            var parentDescriptors = [input.write]
             do throws(StorageError) {
                 let output = try Self.makePipe()
                 defer { close(output.write) }
-                opened.append(output.read)
+                parentDescriptors.append(output.read)
                 let id = try Self.spawn(executable, arguments, environment, input: input.read, output: output.write)
                 return (id, input.write, output.read)
             } catch {
-                for descriptor in opened { close(descriptor) }
+                for descriptor in parentDescriptors { close(descriptor) }
                 throw error
             }
         }
@@ -79,12 +79,12 @@ package struct SpawnedProcess {
         posix_spawn_file_actions_adddup2(&actions, output, STDERR_FILENO)
         posix_spawnattr_setpgroup(&attributes, 0)
         // The child must not inherit signals that this process blocks or ignores.
-        var none = sigset_t()
-        var all = sigset_t()
-        sigemptyset(&none)
-        sigfillset(&all)
-        posix_spawnattr_setsigmask(&attributes, &none)
-        posix_spawnattr_setsigdefault(&attributes, &all)
+        var noSignals = sigset_t()
+        var allSignals = sigset_t()
+        sigemptyset(&noSignals)
+        sigfillset(&allSignals)
+        posix_spawnattr_setsigmask(&attributes, &noSignals)
+        posix_spawnattr_setsigdefault(&attributes, &allSignals)
         posix_spawnattr_setflags(
             &attributes, Int16(POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF))
         var argumentPointers = ([executable] + arguments).map { strdup($0) } + [nil]

@@ -16,7 +16,7 @@ package protocol StorageDisk: Sendable {
     /// `nil` if the path is not a directory. Follows symbolic links.
     func permissions(ofDirectory path: String) throws(StorageError) -> UInt32?
     /// The names of all entries in the directory, in no particular order.
-    func names(in directory: String) throws(StorageError) -> [String]
+    func entryNames(in directory: String) throws(StorageError) -> [String]
     func open(_ path: String) throws(StorageError) -> any StorageFile
     /// Creates a file of this length, and preallocates its space. Leaves no file behind if it throws.
     func create(_ path: String, length: Int) throws(StorageError) -> any StorageFile
@@ -34,9 +34,9 @@ package protocol StorageDisk: Sendable {
 
 /// The result of `StorageDisk.makeDirectory`.
 package enum DirectoryCreation {
-    case made
+    case created
     /// The path already exists.
-    case existed
+    case alreadyExists
     /// The parent directory does not exist.
     case parentMissing
 }
@@ -51,11 +51,11 @@ package protocol StorageFile: AnyObject, Sendable {
     /// Makes all writes durable. After an error the state of every unsynced byte is unknown.
     func sync() throws(StorageError)
     /// Allocates disk space for any holes in the file, up to its length.
-    func reserve() throws(StorageError)
+    func reserveSpace() throws(StorageError)
     /// Punches a hole from `offset` to the end, if the file system supports it. The file keeps its length, and the hole
     /// reads as zeros.
     /// - Returns: whether the space was freed.
-    func free(from offset: Int) -> Bool
+    func punchHole(from offset: Int) -> Bool
     /// Durably sets this file's owner, group and mode to those of the file at `path`, if that file exists. Follows
     /// links.
     func copyPermissions(of path: String) throws(StorageError)
@@ -85,16 +85,16 @@ package protocol StorageLock: AnyObject, Sendable {
 /// The size and free space of a disk.
 package struct DiskSpace: Sendable {
     /// The size in bytes; 0 if the file system has no fixed size.
-    package var total: UInt64
+    package var totalBytes: UInt64
     /// The bytes that this user may still write.
-    package var bytes: UInt64
+    package var freeBytes: UInt64
     /// The number of files that this user may still create; `.max` if the file system has no inode limit.
-    package var files: UInt64
+    package var freeInodes: UInt64
 
-    package init(total: UInt64, bytes: UInt64, files: UInt64) {
-        self.total = total
-        self.bytes = bytes
-        self.files = files
+    package init(totalBytes: UInt64, freeBytes: UInt64, freeInodes: UInt64) {
+        self.totalBytes = totalBytes
+        self.freeBytes = freeBytes
+        self.freeInodes = freeInodes
     }
 }
 

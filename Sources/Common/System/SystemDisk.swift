@@ -12,12 +12,12 @@ package struct SystemDisk: StorageDisk {
     package init(followsDirectoryLinks: Bool = false) { self.followsDirectoryLinks = followsDirectoryLinks }
 
     package func makeDirectory(_ path: String) throws(StorageError) -> DirectoryCreation {
-        defer { NoCopyOnWrite.enable(in: path) }
-        if mkdir(path, 0o700) == 0 { return .made }
+        defer { NoCopyOnWrite.apply(to: path) }
+        if mkdir(path, 0o700) == 0 { return .created }
         switch errno {
         case EEXIST:
             var status = stat()
-            if stat(path, &status) == 0 || errno != ENOENT { return .existed }
+            if stat(path, &status) == 0 || errno != ENOENT { return .alreadyExists }
             throw StorageError(
                 .invalid, "a symbolic link points to a missing directory; mount its disk or create the directory",
                 path: path)
@@ -33,7 +33,7 @@ package struct SystemDisk: StorageDisk {
         return UInt32(status.st_mode & 0o777) & ~GroupVolume.imposedPermissions(ofDirectory: path)
     }
 
-    package func names(in directory: String) throws(StorageError) -> [String] {
+    package func entryNames(in directory: String) throws(StorageError) -> [String] {
         guard let stream = opendir(directory) else { throw Posix.error("list the directory", path: directory) }
         defer { closedir(stream) }
         var names: [String] = []
@@ -85,12 +85,12 @@ package struct SystemDisk: StorageDisk {
     }
 
     package func space(in directory: String) throws(StorageError) -> DiskSpace {
-        var disk = statvfs()
-        guard statvfs(directory, &disk) == 0 else { throw Posix.error("read the free disk space", path: directory) }
+        var status = statvfs()
+        guard statvfs(directory, &status) == 0 else { throw Posix.error("read the free disk space", path: directory) }
         return DiskSpace(
-            total: UInt64(disk.f_blocks) * UInt64(disk.f_frsize),
-            bytes: FreeBytes.of(blocks: disk.f_blocks, available: disk.f_bavail, blockSize: disk.f_frsize),
-            files: disk.f_files == 0 ? .max : UInt64(disk.f_favail))
+            totalBytes: UInt64(status.f_blocks) * UInt64(status.f_frsize),
+            freeBytes: FreeBytes.of(blocks: status.f_blocks, available: status.f_bavail, blockSize: status.f_frsize),
+            freeInodes: status.f_files == 0 ? .max : UInt64(status.f_favail))
     }
 
     package func lock(_ path: String) throws(StorageError) -> any StorageLock {
@@ -126,16 +126,18 @@ private final class SystemFile: StorageFile, @unchecked Sendable {
             vectors.append(iovec(iov_base: UnsafeMutableRawPointer(mutating: part.baseAddress), iov_len: part.count))
         }
         var position = offset
-        var first = 0
-        while first < vectors.count {
+        var firstPendingIndex = 0
+        while firstPendingIndex < vectors.count {
             let written = Posix.retrying {
                 vectors.withUnsafeBufferPointer { all in
-                    pwritev(descriptor, all.baseAddress.map { $0 + first }, Int32(all.count - first), off_t(position))
+                    pwritev(
+                        descriptor, all.baseAddress.map { $0 + firstPendingIndex },
+                        Int32(all.count - firstPendingIndex), off_t(position))
                 }
             }
             guard written > 0 else { throw Posix.error("write the file", path: path) }
             position += written
-            first = skip(written, from: first)
+            firstPendingIndex = advanceVectors(written, from: firstPendingIndex)
         }
     }
 
@@ -143,12 +145,12 @@ private final class SystemFile: StorageFile, @unchecked Sendable {
         guard Posix.syncData(descriptor) == 0 else { throw Posix.error("sync the file", path: path) }
     }
 
-    func reserve() throws(StorageError) {
+    func reserveSpace() throws(StorageError) {
         let result = Posix.allocate(descriptor, length: length)
         guard result == 0 else { throw Posix.error("reserve space for the file", path: path, number: result) }
     }
 
-    func free(from offset: Int) -> Bool {
+    func punchHole(from offset: Int) -> Bool {
         // Rounds the offset up to a block boundary, to keep the block that contains the journal's last frame.
         let start = (offset + 4095) & ~4095
         return start < length
@@ -163,8 +165,9 @@ private final class SystemFile: StorageFile, @unchecked Sendable {
         }
         // A user cannot assign a file to a group that the user is not in. That failure is harmless if this user owns
         // the old file and its group has no permissions.
-        let isPrivate = old.st_uid == geteuid() && old.st_mode & 0o070 == 0
-        guard fchown(descriptor, old.st_uid, old.st_gid) == 0 || isPrivate, fchmod(descriptor, old.st_mode & 0o777) == 0
+        let canIgnoreGroup = old.st_uid == geteuid() && old.st_mode & 0o070 == 0
+        guard fchown(descriptor, old.st_uid, old.st_gid) == 0 || canIgnoreGroup,
+            fchmod(descriptor, old.st_mode & 0o777) == 0
         else {
             let reason = String(cString: strerror(errno))
             throw StorageError(
@@ -184,16 +187,16 @@ private final class SystemFile: StorageFile, @unchecked Sendable {
 
     /// Handles a short write: skips the completed vectors and shortens the partially written vector.
     /// - Returns: the index of the first vector that remains to be written.
-    private func skip(_ written: Int, from first: Int) -> Int {
-        var left = written
+    private func advanceVectors(_ written: Int, from first: Int) -> Int {
+        var remaining = written
         var index = first
-        while index < vectors.count, left >= vectors[index].iov_len {
-            left -= vectors[index].iov_len
+        while index < vectors.count, remaining >= vectors[index].iov_len {
+            remaining -= vectors[index].iov_len
             index += 1
         }
-        if left > 0 {
-            vectors[index].iov_base = vectors[index].iov_base.map { $0 + left }
-            vectors[index].iov_len -= left
+        if remaining > 0 {
+            vectors[index].iov_base = vectors[index].iov_base.map { $0 + remaining }
+            vectors[index].iov_len -= remaining
         }
         return index
     }

@@ -23,9 +23,11 @@ package enum Terminal {
     /// ignored.
     package static func write(_ bytes: [UInt8], to stream: Stream = .output) {
         guard !writeAll(bytes, to: stream.rawValue), stream == .output else { return }
-        let number = errno
-        if number != EPIPE { printError("cannot write standard output: \(String(cString: strerror(number)))") }
-        exit(number == EPIPE ? 128 + SIGPIPE : 1)
+        let errorNumber = errno
+        if errorNumber != EPIPE {
+            printError("cannot write standard output: \(String(cString: strerror(errorNumber)))")
+        }
+        exit(errorNumber == EPIPE ? 128 + SIGPIPE : 1)
     }
 
     package static func print(_ text: String) { write(Array((text + "\n").utf8)) }
@@ -34,17 +36,17 @@ package enum Terminal {
     package static func printDiagnostic(_ text: String) { write(Array((text + "\n").utf8), to: .error) }
 
     /// Prints an error to standard error, prefixed with `kv: `.
-    package static func printError(_ text: String) { printDiagnostic("kv: " + printable(text, keepingLines: true)) }
+    package static func printError(_ text: String) { printDiagnostic("kv: " + printable(text, keepingNewlines: true)) }
 
     /// The text with its control characters escaped, because the terminal would interpret them.
-    package static func printable(_ text: String, keepingLines: Bool = false) -> String {
-        let isHarmless = { (scalar: Unicode.Scalar) in
-            !(scalar.value < 0x20 || 0x7F...0x9F ~= scalar.value) || (keepingLines && scalar == "\n")
+    package static func printable(_ text: String, keepingNewlines: Bool = false) -> String {
+        let isPrintable = { (scalar: Unicode.Scalar) in
+            !(scalar.value < 0x20 || 0x7F...0x9F ~= scalar.value) || (keepingNewlines && scalar == "\n")
         }
-        if text.unicodeScalars.allSatisfy(isHarmless) { return text }
+        if text.unicodeScalars.allSatisfy(isPrintable) { return text }
         var result = ""
         for scalar in text.unicodeScalars {
-            if isHarmless(scalar) {
+            if isPrintable(scalar) {
                 result.unicodeScalars.append(scalar)
             } else {
                 result += "\\u{" + String(scalar.value, radix: 16) + "}"
@@ -57,18 +59,18 @@ package enum Terminal {
     /// - Returns: `false` if a write failed, with the reason in `errno`.
     package static func writeAll(_ bytes: [UInt8], to descriptor: Int32) -> Bool {
         bytes.withUnsafeBytes { buffer in
-            var rest = UnsafeRawBufferPointer(buffer)[...]
-            while !rest.isEmpty {
-                let slice = UnsafeRawBufferPointer(rebasing: rest)
+            var remaining = UnsafeRawBufferPointer(buffer)[...]
+            while !remaining.isEmpty {
+                let slice = UnsafeRawBufferPointer(rebasing: remaining)
                 let count = Glibc.write(descriptor, slice.baseAddress, slice.count)
                 if count < 0, errno == EINTR { continue }
                 if count < 0, errno == EAGAIN {
-                    var wanted = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
-                    _ = poll(&wanted, 1, -1)
+                    var pollRequest = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
+                    _ = poll(&pollRequest, 1, -1)
                     continue
                 }
                 guard count > 0 else { return false }
-                rest = rest.dropFirst(count)
+                remaining = remaining.dropFirst(count)
             }
             return true
         }

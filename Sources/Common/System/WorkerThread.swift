@@ -23,11 +23,13 @@ package final class WorkerThread: @unchecked Sendable {
     /// - Parameter name: the name shown in thread lists; at most 15 bytes.
     package init(_ name: StaticString, _ run: @escaping @Sendable () -> Void) throws(StorageError) {
         var attributes = pthread_attr_t()
-        let initialized = pthread_attr_init(&attributes)
-        guard initialized == 0 else { throw Posix.error("start a thread", path: "", number: initialized) }
+        let initResult = pthread_attr_init(&attributes)
+        guard initResult == 0 else { throw Posix.error("start a thread", path: "", number: initResult) }
         defer { pthread_attr_destroy(&attributes) }
-        let sized = pthread_attr_setstacksize(&attributes, Self.stackBytes)
-        guard sized == 0 else { throw Posix.error("set a thread's stack size", path: "", number: sized) }
+        let stackSizeResult = pthread_attr_setstacksize(&attributes, Self.stackBytes)
+        guard stackSizeResult == 0 else {
+            throw Posix.error("set a thread's stack size", path: "", number: stackSizeResult)
+        }
         let body = Unmanaged.passRetained(
             Body {
                 WorkerThread.nameCurrentThread(name)

@@ -6,8 +6,9 @@ struct LeaderReport: Hashable, Sendable {
     var node: NodeID
     var ballot: Ballot
     var epoch: UInt64
+    /// Whether the leader knows the committed record of every key and, during a move, the new members have all records.
     var isSynced: Bool
-    var lagging: [NodeID]
+    var laggingMembers: [NodeID]
     var progress: Heartbeat.Progress?
 }
 
@@ -21,10 +22,11 @@ struct ClusterView {
     let clusterMap: ClusterMap?
     let detector: FailureDetector
     /// The newest heartbeat of each member since this process started.
-    let reports: [NodeID: Heartbeat]
-    let blockages: [NodeID: NodeMonitor.Blockage]
+    let heartbeats: [NodeID: Heartbeat]
+    /// The last report of each member whose event loop is blocked.
+    let blockedEventLoops: [NodeID: NodeMonitor.Blockage]
     /// The time at which each missing link between live nodes was first noticed.
-    let missingLinks: [PeerLink: Int]
+    let linksMissingSince: [PeerLink: Int]
     /// The context of a `Standby`, which reports the cluster's status while no controller is available. `nil` in a
     /// controller's view.
     let standbyContext: StandbyContext?
@@ -50,13 +52,13 @@ struct ClusterView {
 
     /// Whether the node was added with `kv node --join`, as opposed to being listed in the configuration. The launch
     /// information takes precedence over the settings, because the stored settings may have come from such a node.
-    func isJoined(_ node: NodeInfo) -> Bool {
+    func joinedByInvitation(_ node: NodeInfo) -> Bool {
         node.launch?.isJoined ?? !(settings.nodes.isEmpty || settings.nodes.contains(node.name))
     }
 
     /// The live members that know that a recovery has dropped them, that is, has continued the cluster without them.
-    var leftBehind: [NodeRecord] {
-        state.members.filter { detector.isLive($0.id) && reports[$0.id]?.leftBehind != nil }
+    var droppedMembers: [NodeRecord] {
+        state.members.filter { detector.isLive($0.id) && heartbeats[$0.id]?.leftBehind != nil }
     }
 
     /// The number of partitions that have the node as a member, or as a previous member during a move.
@@ -75,8 +77,8 @@ struct ClusterView {
     var isolatesZones: Bool { settings.isolatesZones && clusterMap?.level ?? 0 >= ClusterLevel.zoneIsolation }
 
     /// How many replicas of one partition these nodes can hold.
-    func capacity(of nodes: [NodeRecord]) -> Int {
-        isolatesZones ? ZoneIsolation.count(nodes.map(\.zone)) : nodes.count
+    func maximumReplicasPerPartition(on nodes: [NodeRecord]) -> Int {
+        isolatesZones ? ZoneIsolation.distinctZoneCount(nodes.map(\.zone)) : nodes.count
     }
 
     /// The members in the order of the configuration file, followed by the unlisted ones in order of ID.
@@ -92,13 +94,13 @@ struct ClusterView {
         guard let map = clusterMap else { return [] }
         var leaders = [LeaderReport?](repeating: nil, count: map.partitions.count)
         for record in state.members where detector.isLive(record.id) {
-            for leading in reports[record.id]?.leading ?? [] {
+            for leading in heartbeats[record.id]?.leading ?? [] {
                 let partition = Int(leading.partition.rawValue)
                 guard partition < leaders.count, map.partitions[partition].contains(record.id) else { continue }
                 if let other = leaders[partition], other.ballot >= leading.ballot { continue }
                 leaders[partition] = LeaderReport(
                     node: record.id, ballot: leading.ballot, epoch: leading.epoch, isSynced: leading.synced,
-                    lagging: leading.lagging, progress: leading.progress)
+                    laggingMembers: leading.lagging, progress: leading.progress)
             }
         }
         return leaders
@@ -107,7 +109,7 @@ struct ClusterView {
     /// Whether the heartbeat comes from a node whose data belongs to another cluster. A node without a map has no data,
     /// so it does not count, unless it runs a binary of cluster level 5 (which reports no level): such a binary would
     /// delete its data.
-    func isForeign(_ heartbeat: Heartbeat) -> Bool {
+    func isFromAnotherCluster(_ heartbeat: Heartbeat) -> Bool {
         heartbeat.cluster != 0 && heartbeat.cluster != state.cluster
             && (heartbeat.mapEpoch > 0 || heartbeat.level == nil)
     }
@@ -117,25 +119,25 @@ struct ClusterView {
     /// The maximum number of conditions taken from one heartbeat.
     private static let maximumConditions = 16
 
-    private static let isolation = NodeCondition(.isolated, "isolated from all its peers: check its network")
+    private static let isolatedCondition = NodeCondition(.isolated, "isolated from all its peers: check its network")
 
     /// The node's current conditions: partial failures such as a stalled disk. A node that has stopped sending
     /// heartbeats has none.
     func conditions(of node: NodeID) -> [NodeCondition] {
-        if let blockage = blockage(of: node) { return [blockage] }
+        if let blockage = blockedEventLoopCondition(of: node) { return [blockage] }
         guard detector.isLive(node) else { return [] }
-        return (reports[node]?.conditions ?? []).prefix(Self.maximumConditions)
-            + (isIsolated(node) ? [Self.isolation] : [])
+        return (heartbeats[node]?.conditions ?? []).prefix(Self.maximumConditions)
+            + (isIsolated(node) ? [Self.isolatedCondition] : [])
     }
 
     /// The health reasons that the node reports, followed by the conditions that only the controller knows.
     func healthReasons(of node: NodeID) -> [String] {
-        let own = reports[node]?.health.reasons ?? []
-        return own + conditions(of: node).map(\.message).filter { !own.contains($0) }
+        let reportedReasons = heartbeats[node]?.health.reasons ?? []
+        return reportedReasons + conditions(of: node).map(\.message).filter { !reportedReasons.contains($0) }
     }
 
     func isQuarantined(_ node: NodeID, in partition: Int) -> Bool {
-        reports[node]?.corruption?.quarantined.contains(PartitionID(UInt16(partition))) == true
+        heartbeats[node]?.corruption?.quarantined.contains(PartitionID(UInt16(partition))) == true
     }
 
     /// Whether the node is live but cannot contribute to any write quorum.
@@ -147,49 +149,50 @@ struct ClusterView {
         detector.isLive(node) && !isQuarantined(node, in: partition) && !isUnresponsive(node)
     }
 
-    func blockage(of node: NodeID) -> NodeCondition? {
-        guard let blockage = blockages[node] else { return nil }
+    /// The condition that the node reported if its event loop is blocked; `nil` if there is no recent report of that.
+    func blockedEventLoopCondition(of node: NodeID) -> NodeCondition? {
+        guard let blockage = blockedEventLoops[node] else { return nil }
         return now - blockage.at < max(3_000, settings.failAfterMilliseconds) ? blockage.condition : nil
     }
 
     /// Whether a node is up but degraded, for example by a full disk. It receives no new replicas. It keeps its
     /// existing ones, because re-replicating them would fill other disks that may be just as full.
     func isDegraded(_ node: NodeID) -> Bool {
-        guard let health = reports[node]?.health else { return false }
+        guard let health = heartbeats[node]?.health else { return false }
         return health.ok && !healthReasons(of: node).isEmpty
     }
 
     /// Whether a link between live nodes has been missing for long enough to count as a network failure. The delay
     /// rules out a node that has just started, and a node that has exited but still counts as live.
     func isLinkDown(from node: NodeID, to other: NodeID) -> Bool {
-        guard let since = missingLinks[PeerLink(from: node, to: other)] else { return false }
+        guard let since = linksMissingSince[PeerLink(from: node, to: other)] else { return false }
         return now - since >= settings.failAfterMilliseconds + 2 * settings.heartbeatMilliseconds
     }
 
     /// Whether a live node has no working link to any other live node and leads no partition, so that it cannot serve
     /// requests.
     func isIsolated(_ node: NodeID) -> Bool {
-        guard !missingLinks.isEmpty, reports[node]?.leading.isEmpty == true else { return false }
+        guard !linksMissingSince.isEmpty, heartbeats[node]?.leading.isEmpty == true else { return false }
         let others = state.members.map(\.id).filter { $0 != node && detector.isLive($0) }
         return !others.isEmpty && others.allSatisfy { isLinkDown(from: node, to: $0) || isLinkDown(from: $0, to: node) }
     }
 
     func downLinks() -> [PeerLink] {
-        missingLinks.keys.filter { isLinkDown(from: $0.from, to: $0.to) }
+        linksMissingSince.keys.filter { isLinkDown(from: $0.from, to: $0.to) }
             .sorted { ($0.from, $0.to) < ($1.from, $1.to) }
     }
 
     /// The live nodes whose link to this node keeps breaking. Both ends must report the link as unstable, which a
     /// restarted node does not do.
     func unstablePeers(of node: NodeID) -> [NodeID] {
-        guard let peers = reports[node]?.unstable, detector.isLive(node) else { return [] }
-        return peers.filter { detector.isLive($0) && reports[$0]?.unstable?.contains(node) == true }
+        guard let peers = heartbeats[node]?.unstable, detector.isLive(node) else { return [] }
+        return peers.filter { detector.isLive($0) && heartbeats[$0]?.unstable?.contains(node) == true }
     }
 
     /// The live nodes that resolve this node's name but cannot reach its peer address. The node cannot detect this
     /// itself.
-    func missedBy(_ node: NodeID) -> [NodeID]? {
-        let missing = downLinks().filter { $0.to == node && reports[$0.from]?.unnamed?.contains(node) != true }
+    func peersUnableToReach(_ node: NodeID) -> [NodeID]? {
+        let missing = downLinks().filter { $0.to == node && heartbeats[$0.from]?.unnamed?.contains(node) != true }
         return missing.isEmpty ? nil : missing.map(\.from)
     }
 }

@@ -71,7 +71,7 @@ public actor Controller {
     nonisolated package var publishedMap: ClusterMap? { published.value }
 
     /// The random ID that the cluster received when it was created.
-    public var cluster: UInt64 { core.cluster }
+    public var cluster: UInt64 { core.clusterID }
 
     /// Calls `tick` every 100 ms until the task is cancelled, then stores the remaining changes.
     public func run() async {
@@ -137,6 +137,7 @@ public actor Controller {
     /// - Throws: the same errors as `drain`.
     public func remove(_ name: String) throws(ControllerError) { try core.remove(name) }
 
+    /// Like `remove(_:)`. If `afterStop` is set, the drained node stays a member until it stops.
     package func remove(_ name: String, afterStop: Bool) throws(ControllerError) {
         try core.remove(name, afterStop: afterStop)
     }
@@ -166,11 +167,13 @@ public actor Controller {
     /// node's clients switch to other nodes, unless the node runs a release that does so automatically.
     /// - Throws: `ControllerError`: `.unknownNode`, `.conflict` if some partitions would be unavailable without the
     ///   node, `.notReady`.
-    public func handOver(_ name: String) throws(ControllerError) { try core.handOver(name) }
+    public func handOver(_ name: String) throws(ControllerError) { try core.transferLeadership(name) }
 
-    /// The same operation as `handOver`, whose name and signature are released API, but with a result.
+    /// The same operation as `transferLeadership`, whose name and signature are released API, but with a result.
     /// - Returns: `false` if the node was already transferring its leadership.
-    package func transferLeadership(from name: String) throws(ControllerError) -> Bool { try core.handOver(name) }
+    package func transferLeadership(from name: String) throws(ControllerError) -> Bool {
+        try core.transferLeadership(name)
+    }
 
     /// Requests that the node compact its backend. The request is sent in the reply to the node's next heartbeat, and
     /// is not stored.
@@ -210,12 +213,15 @@ public actor Controller {
     /// Allows this process to create the cluster even if `allow_bootstrap` is false.
     package func bootstrap() -> BootstrapProgress { core.bootstrap() }
 
+    /// Checks that the name is free and that the ticket, if any, is valid. Changes nothing.
     package func checkJoin(_ name: String, ticket: JoinTicket?, kind: InvitationKind = .new) throws(ControllerError)
         -> JoinDocument
     {
         try core.checkJoin(name, ticket: ticket, kind: kind)
     }
 
+    /// Creates an invitation for a node to join, which is valid for `seconds`. It replaces any earlier invitation for
+    /// the name, and is durable on return.
     package func invite(_ name: String, seconds: Int, kind: InvitationKind = .new) throws(ControllerError)
         -> JoinDocument
     {
@@ -232,6 +238,7 @@ public actor Controller {
     /// Adds an audit event. Returns `false`, and records nothing, before the first map exists and after `retire`.
     package func record(_ record: AuditRecord) -> Bool { core.record(record) }
 
+    /// Revokes the tokens with this name, and adds `token` if there is one. The change is durable on return.
     package func replaceToken(_ name: String, with token: TokenLedger.Token?) throws(ControllerError) -> TokensDocument
     {
         try core.replaceToken(name, with: token)
@@ -265,7 +272,9 @@ public actor Controller {
     /// The names of live nodes that may be unable to serve requests, and that clients should therefore avoid if other
     /// nodes are available: nodes that are stopping, are in a minority, have a stalled disk, or are late with their
     /// heartbeat. O(nodes²).
-    public func doubtfulNodes() -> Set<String> { core.isRetired ? [] : RoutingReport(view: core.view).doubtfulNodes() }
+    public func doubtfulNodes() -> Set<String> {
+        core.isRetired ? [] : RoutingReport(view: core.view).unreliableNodeNames()
+    }
 
     /// Up to `limit` events (at most 1,000) with IDs above `after`, oldest first. Without `after`, the newest events.
     package func events(after: UInt64? = nil, limit: Int = 100) -> EventsDocument {
@@ -285,7 +294,8 @@ public actor Controller {
         try core.plan(for: policy)
     }
 
-    package func upgrade() -> UpgradeDocument { UpgradeStatus(view: core.view).document() }
+    /// The status of the cluster's upgrade. Changes nothing.
+    package func upgradeStatus() -> UpgradeDocument { UpgradeStatus(view: core.view).document() }
 
     /// The reason why the node cannot restart with a wiped data directory; `nil` if it can. O(partitions).
     package func obstacle(toWiping name: String) -> String? { core.obstacle(toWiping: name) }

@@ -19,7 +19,7 @@ public struct ControllerClock: Sendable {
         wall: { Int(Clocks.wallMilliseconds()) })
 
     /// Formats a time like `2026-01-31T12:34:56.789Z`. The year has four digits up to 9999.
-    package static func text(ofWall milliseconds: Int) -> String {
+    package static func iso8601Text(ofWallMilliseconds milliseconds: Int) -> String {
         let (seconds, fraction) = max(0, milliseconds).quotientAndRemainder(dividingBy: 1000)
         // The fraction is formatted separately because a floating-point date can be off by a millisecond.
         let date = Date(timeIntervalSince1970: Double(seconds)).ISO8601Format()

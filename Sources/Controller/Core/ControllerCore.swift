@@ -18,15 +18,15 @@ package final class ControllerCore {
     private let store: StateStore
     private let monitor: NodeMonitor
     private let gatekeeper: Gatekeeper
-    private var losses: LossMonitor
-    private var distributor: TokenDistributor
+    private var massFailures: MassFailureMonitor
+    private var tokenDistributor: TokenDistributor
     private var scheduler: MoveScheduler
-    private var tracker: WorkTracker
+    private var tracker: MoveTaskTracker
     private var healthHistory: HealthHistory
-    private var handovers = Handovers()
+    private var leadershipTransfers = LeadershipTransfers()
     private var outages = OutageMonitor()
     private var policyWarnings = PolicyWarnings()
-    private var host = HostProblems()
+    private var hostProblems = HostProblems()
     private var invariants = StateInvariants()
 
     /// Creates a core that stores its state in `backend`.
@@ -42,34 +42,35 @@ package final class ControllerCore {
     }
 
     init(
-        settings local: ControllerSettings, persistence: any StatePersistence, logger: Logger, clock: ControllerClock,
+        settings localSettings: ControllerSettings, persistence: any StatePersistence, logger: Logger,
+        clock: ControllerClock,
         random: any RandomNumberGenerator
     ) throws(StorageError) {
         var random = random
         let cluster = UInt64.random(in: 1...UInt64(Int64.max), using: &random)
         let store = try StateStore(
-            persistence, initial: ControllerState(cluster: cluster, name: local.cluster),
+            persistence, initial: ControllerState(cluster: cluster, name: localSettings.cluster),
             logger: logger, clock: clock)
-        let settings = store.state.settings?.applied(to: local) ?? local
+        let settings = store.state.settings?.applied(to: localSettings) ?? localSettings
         controllerID = UInt64.random(in: 1...UInt64(Int64.max), using: &random)
         self.random = random
         self.clock = clock
         self.store = store
         monitor = NodeMonitor(settings: settings, store: store, clock: clock)
         gatekeeper = Gatekeeper(store: store, monitor: monitor)
-        distributor = TokenDistributor(store: store)
-        losses = LossMonitor(store: store)
+        tokenDistributor = TokenDistributor(store: store)
+        massFailures = MassFailureMonitor(store: store)
         scheduler = MoveScheduler(settings: settings, store: store)
-        tracker = WorkTracker(store: store, monitor: monitor, clock: clock)
-        healthHistory = HealthHistory(settings, map: store.clusterMap, now: clock.monotonic())
+        tracker = MoveTaskTracker(store: store, monitor: monitor, clock: clock)
+        healthHistory = HealthHistory(settings, lastMapChange: store.clusterMap, now: clock.monotonic())
         guard let map = store.clusterMap else {
             store.events.log(.controllerStarted, .info, "The controller started with an empty state", code: .firstStart)
             return
         }
-        let place = if case .embedded(let node) = settings.mode { " on \(node)" } else { "" }
+        let locationText = if case .embedded(let node) = settings.mode { " on \(node)" } else { "" }
         store.events.log(
             .controllerStarted, .info,
-            "The controller of cluster \(store.state.name) started\(place) at map epoch \(map.epoch)"
+            "The controller of cluster \(store.state.name) started\(locationText) at map epoch \(map.epoch)"
         )
         if map.partitions.count != settings.partitions {
             logger.warning(
@@ -78,21 +79,21 @@ package final class ControllerCore {
         }
     }
 
-    package var cluster: UInt64 { store.state.cluster }
+    package var clusterID: UInt64 { store.state.cluster }
     package var clusterMap: ClusterMap? { store.clusterMap }
-    var publishedMap: PublishedMap { store.published }
+    var publishedMap: PublishedMap { store.publishedMap }
     var view: ClusterView { monitor.view }
     package var isRetired: Bool { store.isRetired }
     var systemChanges: SystemChanges { SystemChanges(store: store, view: view) }
 
     private var drains: Drains { Drains(store: store, monitor: monitor, tracker: tracker) }
-    private var changes: ClusterChanges { ClusterChanges(store: store, monitor: monitor) }
+    private var clusterChanges: ClusterChanges { ClusterChanges(store: store, monitor: monitor) }
 
     // MARK: Heartbeats and time
 
     package func heartbeat(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
         guard !isRetired else {
-            guard let reply = MapRelay.reply(to: heartbeat, with: clusterMap) else { throw SystemChanges.retired }
+            guard let reply = MapRelay.reply(to: heartbeat, with: clusterMap) else { throw SystemChanges.retiredError }
             return reply
         }
         let now = clock.monotonic()
@@ -105,12 +106,14 @@ package final class ControllerCore {
         if reply.verdict == .welcome, reply.isRelay != true,
             standing.permits(clusterMap == nil ? .reportState : .participate)
         {
-            reply.tokens = heartbeat.tokens.flatMap { distributor.exchange($0) }
+            reply.tokens = heartbeat.tokens.flatMap { tokenDistributor.exchange($0) }
         }
-        if reply.verdict == .refused { reply.tokens = distributor.revocations(for: heartbeat, view) }
+        if reply.verdict == .refused { reply.tokens = tokenDistributor.revocations(for: heartbeat, view) }
         if reply.verdict == .welcome, standing.permits(.participate) {
             reply.audited = AuditEvents(store: store).record(from: heartbeat)
-            if heartbeat.isLeaving == true, rejection == nil { reply.departure = drains.depart(heartbeat.name) }
+            if heartbeat.isLeaving == true, rejection == nil {
+                reply.departure = drains.handleLeaveRequest(heartbeat.name)
+            }
         }
         reply.controller = controllerID
         reply.mapEpoch = clusterMap?.epoch ?? 0
@@ -119,24 +122,24 @@ package final class ControllerCore {
 
     private func replyToMember(_ heartbeat: Heartbeat, now: Int) -> HeartbeatReply {
         tracker.recordHeartbeat(heartbeat, now: now)
-        if MoveScheduler.endsMove(heartbeat, monitor.view) {
+        if MoveScheduler.reportsMoveComplete(heartbeat, monitor.view) {
             planMoves(now: now)
             updateTasks(now: now)
         }
         let view = monitor.view
-        if let reason = handovers.shutdownRejection(to: heartbeat, view) {
-            return HeartbeatReply(verdict: .refused, reason: reason, cluster: cluster, node: heartbeat.node)
+        if let reason = leadershipTransfers.shutdownRejection(to: heartbeat, view) {
+            return HeartbeatReply(verdict: .refused, reason: reason, cluster: clusterID, node: heartbeat.node)
         }
         let isMoving = clusterMap?.partitions.contains { $0.isJoint } ?? false
-        let newer = clusterMap.flatMap { $0.epoch > heartbeat.mapEpoch ? $0 : nil }
+        let newerMap = clusterMap.flatMap { $0.epoch > heartbeat.mapEpoch ? $0 : nil }
         var reply = HeartbeatReply(
-            verdict: .welcome, cluster: cluster, node: heartbeat.node, map: newer,
+            verdict: .welcome, cluster: clusterID, node: heartbeat.node, map: newerMap,
             nextMilliseconds: isMoving ? Self.movingHeartbeatMilliseconds : nil)
-        reply.missedBy = view.missedBy(heartbeat.node)
-        if !monitor.silent.isEmpty { reply.silent = monitor.silent }
-        if handovers.nodes(view).contains(heartbeat.node) { reply.isYielding = true }
+        reply.missedBy = view.peersUnableToReach(heartbeat.node)
+        if !monitor.silentNodes.isEmpty { reply.silent = monitor.silentNodes }
+        if leadershipTransfers.transferringNodes(view).contains(heartbeat.node) { reply.isYielding = true }
         reply.rollout = RolloutCheck.status(for: heartbeat, view)
-        reply.compaction = monitor.backendChanges.compaction(for: heartbeat, now: now)
+        reply.compaction = monitor.backendChanges.pendingRequestID(for: heartbeat, now: now)
         return reply
     }
 
@@ -146,39 +149,40 @@ package final class ControllerCore {
         monitor.detectFailures(now: now)
         gatekeeper.tick(now: now)
         gatekeeper.bootstrap.makeFirstMap(view, store: store, now: now)
-        watchPartitions(now: now)
-        losses.updateAlarm(view, now: now)
-        changes.adoptPolicy()
+        updatePartitionHealth(now: now)
+        massFailures.updateAlarm(view, now: now)
+        clusterChanges.adoptPolicy()
         policyWarnings.log(PolicyStatus(view: view), to: store.events.logger)
         planMoves(now: now)
         updateTasks(now: now)
         monitor.checkLinksAndClocks(now: now)
-        distributor.saveIfDue(now: now)
+        tokenDistributor.saveIfDue(now: now)
         store.saveIfDue(now: now)
     }
 
-    private func watchPartitions(now: Int) {
+    private func updatePartitionHealth(now: Int) {
         let (view, leaders): (ClusterView, [LeaderReport?]) = (view, view.leaders())
         let health: [ClusterHealth.Partition] = leaders.indices.map(view.health(leaders: leaders).partition)
         // Outages are not logged while the store rejects commits, because its map may then be outdated, and an outdated
         // map does not show which keys are available.
-        if !store.isReadOnly { outages.step(health, now: now, events: store.events) }
-        healthHistory.step(view, leaders: leaders, health: health, now: now)
+        if !store.isReadOnly { outages.update(health, now: now, events: store.events) }
+        healthHistory.update(view, leaders: leaders, health: health, now: now)
     }
 
     package func flush() { store.flush() }
 
     private func plannerInput(now: Int) -> MovePlanner.Input? {
-        let isHalted = losses.alarm.isRaised || !monitor.detector.exempt.isEmpty
-        return scheduler.input(view, isHalted: isHalted, yielding: handovers.nodes(view), now: now)
+        let isHalted = massFailures.alarm.isRaised || !monitor.detector.exemptNodes.isEmpty
+        return scheduler.input(
+            view, isHalted: isHalted, yielding: leadershipTransfers.transferringNodes(view), now: now)
     }
 
     private func planMoves(now: Int) {
-        scheduler.space.observe(view)
+        scheduler.spaceEstimator.observe(view)
         guard let input = plannerInput(now: now) else { return }
         systemChanges.planMove(input)
         let steps = scheduler.planMoves(input)
-        tracker.recordSteps(steps, before: input.partitions, waiting: scheduler.waiting, now: now)
+        tracker.recordSteps(steps, before: input.partitions, waitingMoveCount: scheduler.waitingMoveCount, now: now)
     }
 
     /// Finishes the repairs, rebalances and drains that are complete, and reports the progress of the remaining ones.
@@ -187,7 +191,7 @@ package final class ControllerCore {
         tracker.endRepairs(map, now: now)
         tracker.endRebalance(map, now: now) { scheduler.isIdle(plannerInput(now: now)) }
         drains.endDrains(map, now: now, onRemoval: gatekeeper.forget)
-        tracker.logProgress(map, waiting: scheduler.waiting, now: now)
+        tracker.logProgress(map, waitingMoveCount: scheduler.waitingMoveCount, now: now)
         tracker.prune(map, now: now)
     }
 
@@ -196,12 +200,12 @@ package final class ControllerCore {
     package func drain(_ name: String) throws(ControllerError) { try drains.drain(name) }
     package func undrain(_ name: String) throws(ControllerError) { try drains.undrain(name) }
     package func compact(_ name: String) throws(ControllerError) -> Bool { try monitor.requestCompaction(of: name) }
-    package func setPolicy(_ policy: ReplicationPolicy) throws(ControllerError) { try changes.setPolicy(policy) }
-    package func finishUpgrade() throws(ControllerError) { try changes.finishUpgrade() }
+    package func setPolicy(_ policy: ReplicationPolicy) throws(ControllerError) { try clusterChanges.setPolicy(policy) }
+    package func finishUpgrade() throws(ControllerError) { try clusterChanges.finishUpgrade() }
     package func retire() throws(ControllerError) { try systemChanges.retire() }
 
     @discardableResult
-    package func acknowledgeAlarm() throws(ControllerError) -> [String] { try losses.acknowledgeAlarm(view) }
+    package func acknowledgeAlarm() throws(ControllerError) -> [String] { try massFailures.acknowledgeAlarm(view) }
 
     package func remove(_ name: String, afterStop: Bool = false) throws(ControllerError) {
         // After a recovery, a dropped node may have continued the cluster separately. Removing that node would end the
@@ -230,18 +234,18 @@ package final class ControllerCore {
         return try monitor.invitations.invite(name, id: id, seconds: seconds, kind: kind)
     }
 
-    func tokens() throws(ControllerError) -> TokensDocument { try distributor.document(view) }
-    func exchangeTokens(_ report: TokenReport) -> TokenLedger? { distributor.exchange(own: report) }
+    func tokens() throws(ControllerError) -> TokensDocument { try tokenDistributor.document(view) }
+    func exchangeTokens(_ report: TokenReport) -> TokenLedger? { tokenDistributor.exchange(controllerReport: report) }
 
     func replaceToken(_ name: String, with token: TokenLedger.Token?) throws(ControllerError) -> TokensDocument {
-        try distributor.replace(name, with: token, view)
+        try tokenDistributor.replace(name, with: token, view)
         return try tokens()
     }
 
-    func tokenLedger() throws(ControllerError) -> TokenLedger { try distributor.currentLedger(view) }
+    func tokenLedger() throws(ControllerError) -> TokenLedger { try tokenDistributor.currentLedger(view) }
 
     func restoreTokens(_ backup: TokenLedger) throws(ControllerError) -> TokensDocument {
-        try distributor.restore(backup, view)
+        try tokenDistributor.restore(backup, view)
         return try tokens()
     }
 
@@ -250,34 +254,34 @@ package final class ControllerCore {
     /// Starts transferring the node's leadership to its peers, so that the node can be stopped.
     /// - Returns: `false` if the node was already transferring its leadership.
     @discardableResult
-    package func handOver(_ name: String) throws(ControllerError) -> Bool {
+    package func transferLeadership(_ name: String) throws(ControllerError) -> Bool {
         _ = try view.currentMap()
         let node = try view.member(name)
-        try Dispensability.require(.stop, node, view)
+        try Dispensability.requireDispensable(.stop, node, view)
         try SystemReport(view: view).requireQuorum(without: name)
-        let isNew: Bool = !handovers.nodes(view).contains(node.id)
-        handovers.begin(node, view)
+        let isNew: Bool = !leadershipTransfers.transferringNodes(view).contains(node.id)
+        leadershipTransfers.begin(node, view)
         planMoves(now: clock.monotonic())
         return isNew
     }
 
-    func note(tokenError error: String?) { host.note(tokenError: error) }
-    func note(hostNotes notes: [String]) { host.notes = notes }
-    func note(diskIsFull isFull: Bool) { host.note(diskIsFull: isFull, events: store.events) }
+    func note(tokenError error: String?) { hostProblems.record(tokenError: error) }
+    func note(hostNotes notes: [String]) { hostProblems.notes = notes }
+    func note(diskIsFull isFull: Bool) { hostProblems.record(diskIsFull: isFull, events: store.events) }
 
     func note(_ standbyContext: StandbyContext) {
         monitor.standbyContext = standbyContext
-        monitor.exempt(standbyContext.running)
+        monitor.setExemptNodes(standbyContext.runningNodes)
     }
 
     func note(controlPort port: ControlPortMonitor, of node: NodeInfo) {
-        monitor.exempt(port.exempt)
-        host.note(unreachable: node, from: port.blocked.map(view.name), events: store.events)
+        monitor.setExemptNodes(port.exemptPeers)
+        hostProblems.record(unreachable: node, from: port.blockedPeers.map(view.name), events: store.events)
     }
 
     /// Starts a recovery. Keep delivering heartbeats, and call `pollRecovery` until it returns a result or throws.
     package func beginRecovery(_ request: RecoveryRequest) throws(ControllerError) {
-        guard !isRetired else { throw SystemChanges.retired }
+        guard !isRetired else { throw SystemChanges.retiredError }
         try gatekeeper.beginRecovery(request)
     }
 
@@ -288,10 +292,10 @@ package final class ControllerCore {
         // Earlier observations refer to the state that has just been replaced.
         let now = clock.monotonic()
         monitor.reset(now: now)
-        losses = LossMonitor(store: store)
+        massFailures = MassFailureMonitor(store: store)
         scheduler = MoveScheduler(settings: view.settings, store: store)
-        tracker = WorkTracker(store: store, monitor: monitor, clock: clock)
-        healthHistory = HealthHistory(view.settings, map: clusterMap, now: now)
+        tracker = MoveTaskTracker(store: store, monitor: monitor, clock: clock)
+        healthHistory = HealthHistory(view.settings, lastMapChange: clusterMap, now: now)
         return document
     }
 
@@ -309,15 +313,16 @@ package final class ControllerCore {
             admission: gatekeeper.admission,
             bootstrap: gatekeeper.bootstrap, foreignProcesses: gatekeeper.foreignProcesses,
             recovery: gatekeeper.recovery,
-            alarm: losses.alarm, shortage: scheduler.shortage,
-            clocks: monitor.clocks, host: host,
-            storageFailure: store.failure,
-            otherNotes: RestoreReport.notes(store.events.eventLog.events, wall: clock.wall()) + distributor.notes(view)
+            alarm: massFailures.alarm, shortage: scheduler.shortage,
+            clockMonitor: monitor.clockMonitor, hostProblems: hostProblems,
+            storageFailure: store.saveFailure,
+            otherNotes: RestoreReport.notes(store.events.eventLog.events, wall: clock.wall())
+                + tokenDistributor.notes(view)
                 + monitor.invitations.notes + gatekeeper.recovery.notes(view)
-                + AuthorityExpiry.notes(view, wall: clock.wall()))
+                + CAExpiry.notes(view, wall: clock.wall()))
         var state = StateDocument(
             health: report.document(nodes.nodes, partitions.summary), nodes: nodes, partitions: partitions)
-        StandbyReport(view)?.restrict(&state)
+        StandbyReport(view)?.restrictToPartialView(&state)
         return state
     }
 
@@ -348,16 +353,16 @@ package final class ControllerCore {
     }
 
     private func partitions(_ assessment: Assessment) -> PartitionsDocument {
-        let work = WorkProgress(speed: tracker.speed, waiting: scheduler.waiting)
-        return PartitionsReport(view: view, assessment: assessment, work: work).document()
+        let work = MoveTaskProgress(speed: tracker.speed, waitingMoveCount: scheduler.waitingMoveCount)
+        return PartitionsReport(view: view, assessment: assessment, taskProgress: work).document()
     }
 
     func policy() throws(ControllerError) -> PolicyDocument {
-        PolicyStatus(view: view).document(of: try view.currentMap(), alarm: losses.alarm)
+        PolicyStatus(view: view).document(of: try view.currentMap(), alarm: massFailures.alarm)
     }
 
     func plan(for policy: ReplicationPolicy) throws(ControllerError) -> PolicyPlanDocument {
-        try changes.plan(for: policy, space: scheduler.space.budget(view))
+        try clusterChanges.plan(for: policy, space: scheduler.spaceEstimator.budget(view))
     }
 
     func reachableNodes() -> [NodeEndpoint] {
@@ -381,7 +386,7 @@ package final class ControllerCore {
     package func checkInvariants() -> [String] {
         [
             invariants.check(store.state, store.clusterMap, isolatesZones: view.isolatesZones),
-            monitor.checkInvariants(), losses.checkInvariants(),
+            monitor.checkInvariants(), massFailures.checkInvariants(),
             gatekeeper.admission.checkInvariants(store.state), gatekeeper.recovery.checkInvariants(),
         ].flatMap { $0 }
     }

@@ -36,7 +36,7 @@ public struct ControllerSettings: Hashable, Sendable {
     /// Whether other machines can reach the nodes, which distinguishes a production cluster from a local one.
     package var isNetworked = false
     /// Whether the URLs in advice use `https`.
-    package var isSecured = false
+    package var usesTLS = false
     /// The `host:port` of the separate controller if there is one, and otherwise of the first node's control port.
     package var firstControlAddress = ""
     /// Whether it is certain that these nodes never belonged to an earlier cluster, as in a test on ports that were

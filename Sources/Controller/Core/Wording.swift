@@ -25,7 +25,7 @@ package enum Wording {
     }
 
     /// Parses the result of `ranges`; `nil` for other text.
-    package static func ranges(in text: Substring) -> [ClosedRange<Int>]? {
+    package static func parseRanges(in text: Substring) -> [ClosedRange<Int>]? {
         var ranges: [ClosedRange<Int>] = []
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
             let bounds: [Int?] = part.split(separator: "-", omittingEmptySubsequences: false).map {
@@ -47,7 +47,7 @@ package enum Wording {
     }
 
     /// Quotes the text, if necessary, as one word of a POSIX shell.
-    package static func shellWord(_ text: String) -> String {
+    package static func shellQuoted(_ text: String) -> String {
         let isPlain: Bool = text.unicodeScalars.allSatisfy {
             $0.isASCII && ($0.properties.isAlphabetic || "0123456789-_./:,@%+=".unicodeScalars.contains($0))
         }

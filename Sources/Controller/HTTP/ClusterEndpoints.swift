@@ -8,7 +8,7 @@ internal import NIOCore
 
 /// The endpoints for the cluster map, and for operators' requests about the whole cluster.
 struct ClusterEndpoints {
-    private static let maximumPolicyLength = 4 << 10
+    private static let maximumPolicyBytes = 4 << 10
 
     let service: any ControllerService
 
@@ -30,8 +30,8 @@ struct ClusterEndpoints {
 
     /// `/map` returns the cluster map, and with `?key=` only the location of that key.
     func map(_ request: RequestContext) async throws -> Response {
-        try request.allow(.get, .head)
-        let query = try QueryParameters(request.query, known: ["key"])
+        try request.requireMethod(.get, .head)
+        let query = try QueryParameters(request.query, allowed: ["key"])
         guard let key = query.bytes("key") else {
             return try JSON.response(await service.readWithoutBlocking { try await $0.map() })
         }
@@ -42,41 +42,41 @@ struct ClusterEndpoints {
     }
 
     func history(_ request: RequestContext) async throws -> Response {
-        try request.allow(.get, .head)
-        let query = try QueryParameters(request.query, known: ["range", "node"])
+        try request.requireMethod(.get, .head)
+        let query = try QueryParameters(request.query, allowed: ["range", "node"])
         let ranges = HistoryDocument.Range.allCases
         guard let range = HistoryDocument.Range(rawValue: try query.text("range") ?? ranges[0].rawValue) else {
-            let known = ranges.map(\.rawValue).joined(separator: ", ")
-            throw Problem.badRequest("bad_parameter", "range must be one of \(known)")
+            let validNames = ranges.map(\.rawValue).joined(separator: ", ")
+            throw Problem.badRequest("bad_parameter", "range must be one of \(validNames)")
         }
         return try JSON.response(await service.history(range, of: query.text("node")))
     }
 
-    func acknowledge(_ request: RequestContext) async throws -> Response {
-        try request.allow(.post)
-        _ = try QueryParameters(request.query, known: [])
+    func acknowledgeAlarm(_ request: RequestContext) async throws -> Response {
+        try request.requireMethod(.post)
+        _ = try QueryParameters(request.query, allowed: [])
         return try JSON.response(AcknowledgedDocument(acknowledged: await service.acknowledgeAlarm()))
     }
 
     func finishUpgrade(_ request: RequestContext) async throws -> Response {
-        _ = try QueryParameters(request.query, known: [])
-        try request.allow(.post)
+        _ = try QueryParameters(request.query, allowed: [])
+        try request.requireMethod(.post)
         try await service.finishUpgrade()
-        return try JSON.response(await service.upgrade())
+        return try JSON.response(await service.upgradeStatus())
     }
 
-    func retire(_ request: RequestContext) async throws -> Response {
-        try request.allow(.post)
-        _ = try QueryParameters(request.query, known: [])
+    func retireController(_ request: RequestContext) async throws -> Response {
+        try request.requireMethod(.post)
+        _ = try QueryParameters(request.query, allowed: [])
         try await service.retire()
         return try JSON.response(RetirementDocument())
     }
 
     /// GET returns the plan of a recovery; POST applies it.
     func recover(_ request: RequestContext) async throws -> Response {
-        try request.allow(.get, .head, .post)
+        try request.requireMethod(.get, .head, .post)
         let query = try QueryParameters(
-            request.query, known: ["accept_loss", "restored", "include", "exclude", "stopped", "plan"])
+            request.query, allowed: ["accept_loss", "restored", "include", "exclude", "stopped", "plan"])
         func names(_ parameter: String) throws -> [String] {
             try query.text(parameter)?.split(separator: ",").map(String.init) ?? []
         }
@@ -94,28 +94,28 @@ struct ClusterEndpoints {
     // MARK: Policy
 
     func policy(_ request: RequestContext) async throws -> Response {
-        _ = try QueryParameters(request.query, known: [])
+        _ = try QueryParameters(request.query, allowed: [])
         if request.method == .put {
-            let policy = try await wantedPolicy(request)
+            let policy = try await requestedPolicy(request)
             request.audit?.target =
                 "replicas=\(policy.replicas) write_quorum=\(policy.write) read_quorum=\(policy.read)"
             try await service.setPolicy(policy)
         } else {
-            try request.allow(.get, .head, .put)
+            try request.requireMethod(.get, .head, .put)
         }
         return try JSON.response(await service.policy())
     }
 
     func policyPlan(_ request: RequestContext) async throws -> Response {
-        try request.allow(.get, .head)
-        let query = try QueryParameters(request.query, known: ["replicas", "write_quorum", "read_quorum"])
+        try request.requireMethod(.get, .head)
+        let query = try QueryParameters(request.query, allowed: ["replicas", "write_quorum", "read_quorum"])
         guard let replicas = try query.integer("replicas", in: 1...9) else {
             throw Problem.badRequest("bad_parameter", "replicas is required")
         }
-        let wanted = PolicyDocument.UpdateBody(
+        let body = PolicyDocument.UpdateBody(
             replicas: replicas, writeQuorum: try query.integer("write_quorum", in: 1...9),
             readQuorum: try query.integer("read_quorum", in: 1...9))
-        return try JSON.response(await service.plan(for: Self.policy(wanted)))
+        return try JSON.response(await service.plan(for: Self.policy(body)))
     }
 
     /// Rejects unknown and repeated fields, which `Decodable` would ignore. The read-only fields of `GET /policy` are
@@ -132,8 +132,8 @@ struct ClusterEndpoints {
     }
 
     /// The policy in the request's body; quorums default to majorities.
-    private func wantedPolicy(_ request: RequestContext) async throws -> ReplicationPolicy {
-        let bytes = try await request.body.collect(upTo: Self.maximumPolicyLength)
+    private func requestedPolicy(_ request: RequestContext) async throws -> ReplicationPolicy {
+        let bytes = try await request.body.collect(upTo: Self.maximumPolicyBytes)
         let body: PolicyDocument.UpdateBody
         do {
             body = try JSON.decode(PolicyDocument.UpdateBody.self, from: bytes)

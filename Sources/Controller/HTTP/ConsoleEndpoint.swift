@@ -8,13 +8,13 @@ internal import NIOCore
 enum ConsoleEndpoint {
     static func respond(_ request: RequestContext) throws -> Response {
         guard let asset = WebUI.asset(path: String(request.path)) else { throw Problem.notFound(path: request.path) }
-        try request.allow(.get, .head)
+        try request.requireMethod(.get, .head)
         let compressed = CompressedAssets.body(of: asset, for: request.headers)
         // The compressed representation needs a different ETag.
         let tag = compressed == nil ? asset.etag : asset.etag.dropLast() + "-gzip\""
         var headers: HTTPFields = [.contentType: asset.contentType, .eTag: tag, .vary: "Accept-Encoding"]
-        let known = request.headers[.ifNoneMatch] ?? ""
-        if known == "*" || known.contains(tag) { return Response(status: .notModified, headers: headers) }
+        let clientTags = request.headers[.ifNoneMatch] ?? ""
+        if clientTags == "*" || clientTags.contains(tag) { return Response(status: .notModified, headers: headers) }
         if compressed != nil { headers[.contentEncoding] = "gzip" }
         return Response(
             status: .ok, headers: headers, body: ResponseBody(byteBuffer: compressed ?? ByteBuffer(bytes: asset.bytes)))

@@ -19,43 +19,44 @@ package final class ControllerDirectory: Sendable {
 
     private struct State {
         var system: (any SystemPartition)?
-        var leader: String?
+        var leaderAddress: String?
         /// The address of a new leader or of the last process that handled a heartbeat, whichever is more recent.
-        var latest: String?
+        var latestAddress: String?
         /// The address of the last node that joined by invitation and has sent a heartbeat here. Such a node is not in
         /// the configuration, so a wiped node has no other way to learn its address.
-        var sender: String?
-        var member: (address: String, at: ContinuousClock.Instant)?
+        var joinedNodeAddress: String?
+        var nodeWithMap: (address: String, at: ContinuousClock.Instant)?
         /// The unverified nodes that claim to run the controller: for each name, the start date of its newest
         /// certificate, and the time of its last heartbeat.
         var claimants: [String: (certified: Int, at: ContinuousClock.Instant)] = [:]
         /// The node that the operator has named with `kv bootstrap --from`.
-        var named: String?
-        var lastContact = ContinuousClock.now
+        var trustedNodeName: String?
+        var lastContactAt = ContinuousClock.now
         var isSearching = true
     }
 
     /// The address of this node's control port.
-    package let own: String?
-    private let separate: String?
-    private let configured: [String]
-    private let names: [String: String]
-    private let heartbeat: Duration
+    package let localAddress: String?
+    private let separateControllerAddress: String?
+    private let configuredAddresses: [String]
+    private let addressesByName: [String: String]
+    private let heartbeatInterval: Duration
     private let state = Mutex(State())
 
     /// Creates a directory from the configuration.
     /// - Parameters:
-    ///   - configured: the control addresses in the configuration. The node with the first address creates a new
-    ///     cluster.
-    ///   - names: the control address of each node in the configuration file, by node name.
+    ///   - configuredAddresses: the control addresses in the configuration. The node with the first address creates a
+    ///     new cluster.
+    ///   - addressesByName: the control address of each node in the configuration file, by node name.
     package init(
-        own: String?, separate: String?, configured: [String], names: [String: String] = [:], heartbeat: Duration
+        localAddress: String?, separateControllerAddress: String?, configuredAddresses: [String],
+        addressesByName: [String: String] = [:], heartbeatInterval: Duration
     ) {
-        self.names = names
-        self.own = own
-        self.separate = separate
-        self.configured = configured
-        self.heartbeat = heartbeat
+        self.addressesByName = addressesByName
+        self.localAddress = localAddress
+        self.separateControllerAddress = separateControllerAddress
+        self.configuredAddresses = configuredAddresses
+        self.heartbeatInterval = heartbeatInterval
     }
 
     /// Sets the source of `status`. This is separate from `init`, because the node is created after its controller
@@ -64,58 +65,67 @@ package final class ControllerDirectory: Sendable {
 
     package var status: SystemStatus { state.locked { $0.system }?.status ?? SystemStatus() }
 
-    var usesSeparateController: Bool { separate != nil && status.map?.system == nil }
+    var usesSeparateController: Bool { separateControllerAddress != nil && status.map?.system == nil }
 
     /// The most likely address of the controller.
-    package var current: String? {
+    package var currentAddress: String? {
         let status = status
-        let leader = status.active?.controlAddress
-        let known = state.locked { state in
-            if leader != state.leader { (state.leader, state.latest) = (leader, leader ?? state.latest) }
-            return state.latest ?? leader
+        let leaderAddress = status.activeController?.controlAddress
+        let cached = state.locked { state in
+            if leaderAddress != state.leaderAddress {
+                (state.leaderAddress, state.latestAddress) = (leaderAddress, leaderAddress ?? state.latestAddress)
+            }
+            return state.latestAddress ?? leaderAddress
         }
-        return known ?? (status.map?.system == nil ? separate : nil)
+        return cached ?? (status.map?.system == nil ? separateControllerAddress : nil)
     }
 
-    /// The addresses to try if `current` fails.
-    package func alternatives(at now: ContinuousClock.Instant = .now) -> Set<String> {
+    /// The addresses to try if `currentAddress` fails.
+    package func alternativeAddresses(at now: ContinuousClock.Instant = .now) -> Set<String> {
         let map = status.map
         let replicas = (map?.system?.members ?? []).map { map?.node($0)?.controlAddress }
-        let sender: String? = map == nil ? state.locked({ $0.sender }) : nil
-        let hints: [String?] = [own, configured.first, map?.system == nil ? separate : nil, sender]
-        let outsiders: Set<String> = outsiders(of: map, at: now)
-        let likely = Set((replicas + hints).compactMap { $0 }).subtracting(outsiders)
+        let joinedNodeAddress: String? = map == nil ? state.locked({ $0.joinedNodeAddress }) : nil
+        let hints: [String?] = [
+            localAddress, configuredAddresses.first, map?.system == nil ? separateControllerAddress : nil,
+            joinedNodeAddress,
+        ]
+        let deferred: Set<String> = deferredAddresses(of: map, at: now)
+        let likely = Set((replicas + hints).compactMap { $0 }).subtracting(deferred)
         guard state.locked({ $0.isSearching }) else { return likely }
-        let others = Set(configured + (map?.nodes ?? []).compactMap(\.controlAddress)).subtracting(likely)
-        return likely.union(others.subtracting(outsiders).shuffled().prefix(Self.sampleSize))
+        let others = Set(configuredAddresses + (map?.nodes ?? []).compactMap(\.controlAddress)).subtracting(likely)
+        return likely.union(others.subtracting(deferred).shuffled().prefix(Self.sampleSize))
     }
 
     /// The addresses of the configured nodes that are not in the map, as long as they must not be tried. See
     /// `unlistedNodeDelay`.
-    private func outsiders(of map: ClusterMap?, at now: ContinuousClock.Instant) -> Set<String> {
-        guard let map, state.locked({ now < $0.lastContact + heartbeat + Self.unlistedNodeDelay }) else { return [] }
-        let unlisted: [String] = names.filter { map.node(named: $0.key) == nil && $0.value != own }.map(\.value)
+    private func deferredAddresses(of map: ClusterMap?, at now: ContinuousClock.Instant) -> Set<String> {
+        guard let map, state.locked({ now < $0.lastContactAt + heartbeatInterval + Self.unlistedNodeDelay }) else {
+            return []
+        }
+        let unlisted: [String] = addressesByName.filter { map.node(named: $0.key) == nil && $0.value != localAddress }
+            .map(\.value)
         return Set(unlisted).subtracting(map.nodes.compactMap(\.controlAddress))
     }
 
     /// Whether the controller was seen so recently that requests should wait for its successor.
-    var expectsController: Bool { state.locked { .now < $0.lastContact + heartbeat + Self.takeoverTimeout } }
+    var expectsController: Bool { state.locked { .now < $0.lastContactAt + heartbeatInterval + Self.takeoverTimeout } }
 
-    package func note(_ reply: HeartbeatReply, from address: String) {
+    package func recordReply(_ reply: HeartbeatReply, from address: String) {
         // Do not cache the separate controller's address, because it must no longer be used as soon as the map shows
         // that this controller has retired.
-        let isSeparate = address == separate && status.map?.system == nil
+        let isSeparate = address == separateControllerAddress && status.map?.system == nil
         state.locked { state in
-            (state.latest, state.isSearching) = (isSeparate ? nil : address, false)
-            if reply.fence == nil, reply.isRelay != true { state.lastContact = .now }
+            (state.latestAddress, state.isSearching) = (isSeparate ? nil : address, false)
+            if reply.fence == nil, reply.isRelay != true { state.lastContactAt = .now }
         }
     }
 
+    /// How far this node trusts the heartbeat's sender, based on the map and on the node that the operator has named.
     func standing(of heartbeat: Heartbeat) -> Standing {
         heartbeat.credential.standing(among: status.map?.nodes ?? []) { name in
             // Without TLS, there is nothing to verify.
             guard let start = heartbeat.certificateStart else { return .configured }
-            return state.locked { $0.named == name && start >= $0.claimants[name]?.certified ?? .min }
+            return state.locked { $0.trustedNodeName == name && start >= $0.claimants[name]?.certified ?? .min }
                 ? .configured : .unknown
         }
     }
@@ -124,33 +134,37 @@ package final class ControllerDirectory: Sendable {
     /// address that it learns here.
     /// - Returns: whether the sender is an unverified node that claims to run the controller, and this is its first
     ///   such claim.
-    func noteSender(of heartbeat: Heartbeat, as standing: Standing) -> Bool {
+    func recordSender(of heartbeat: Heartbeat, as standing: Standing) -> Bool {
         guard heartbeat.mapEpoch > 0, let address = heartbeat.controlAddress, status.map == nil else { return false }
         return state.locked { state in
-            if standing.permits(.reportState) || names[heartbeat.name] == address { state.member = (address, .now) }
+            if standing.permits(.reportState) || addressesByName[heartbeat.name] == address {
+                state.nodeWithMap = (address, .now)
+            }
             guard heartbeat.ticket != nil else { return false }
-            if standing.permits(.reportState) { state.sender = address }
-            let known: Int? = state.claimants[heartbeat.name]?.certified
+            if standing.permits(.reportState) { state.joinedNodeAddress = address }
+            let certificateStart: Int? = state.claimants[heartbeat.name]?.certified
             guard !standing.permits(.reportState), heartbeat.system != nil,
-                known != nil || state.claimants.count < Self.maximumClaimants
+                certificateStart != nil || state.claimants.count < Self.maximumClaimants
             else { return false }
-            state.claimants[heartbeat.name] = (max(known ?? .min, heartbeat.certificateStart ?? .min), .now)
-            return known == nil
+            state.claimants[heartbeat.name] = (max(certificateStart ?? .min, heartbeat.certificateStart ?? .min), .now)
+            return certificateStart == nil
         }
     }
 
     /// The names of the unverified nodes that have recently claimed to run the controller, while this node has no map.
     var claimants: [String] {
-        state.locked { $0.claimants.filter { .now < $1.at + heartbeat + Self.takeoverTimeout }.keys.sorted() }
+        state.locked { $0.claimants.filter { .now < $1.at + heartbeatInterval + Self.takeoverTimeout }.keys.sorted() }
     }
 
     /// The control address of a trusted node that has recently reported having a map, while this node has none.
-    var member: String? {
-        state.locked { $0.member.flatMap { .now < $0.at + heartbeat + Self.takeoverTimeout ? $0.address : nil } }
+    var addressOfNodeWithMap: String? {
+        state.locked {
+            $0.nodeWithMap.flatMap { .now < $0.at + heartbeatInterval + Self.takeoverTimeout ? $0.address : nil }
+        }
     }
 
     /// Trusts the named node from now on. Returns `false` if it was already trusted.
-    func trust(_ name: String) -> Bool { state.locked { exchange(&$0.named, with: name) != name } }
+    func trust(_ name: String) -> Bool { state.locked { exchange(&$0.trustedNodeName, with: name) != name } }
 
-    package func noteFailedSearch() { state.locked { ($0.latest, $0.isSearching) = (nil, true) } }
+    package func recordFailedSearch() { state.locked { ($0.latestAddress, $0.isSearching) = (nil, true) } }
 }

@@ -21,12 +21,12 @@ struct ControllerForwarder: Sendable {
     private struct ControllerMoved: Error {}
 
     let service: any ControllerService
-    let passThrough: PassThrough
+    let passThrough: RequestProxy
 
-    func forwarding(_ route: Route) -> Route { route.responding { try await respond($0, $1) } }
+    func forwarding(_ route: Route) -> Route { route.withMiddleware { try await respond($0, $1) } }
 
-    private func respond(_ request: RequestContext, _ local: Endpoint) async throws -> Response {
-        if let response = try await probe(request, local) { return response }
+    private func respond(_ request: RequestContext, _ localEndpoint: Endpoint) async throws -> Response {
+        if let response = try await respondToProbe(request, localEndpoint) { return response }
         let mark: ForwardingMark? = ForwardingMark(request)
         let deadline =
             ContinuousClock.now + (service.expectsController ? ControllerDirectory.takeoverTimeout : Self.statusTimeout)
@@ -34,7 +34,7 @@ struct ControllerForwarder: Sendable {
             let location = await service.location()
             if location == .here {
                 do {
-                    return closingStream(try await local(request), onLeaving: location)
+                    return closingStream(try await localEndpoint(request), onLeaving: location)
                 } catch let error as ControllerError where error.code == .notActive {
                     // Nothing was changed, so the next controller gets the request.
                 }
@@ -53,7 +53,7 @@ struct ControllerForwarder: Sendable {
                 if let response = try await relay(request, from: location) { return response }
                 // Respond from this node's own view. A local stream must close as soon as there is a controller address
                 // to try, so the stream lasts only while the location is `.unknown`.
-                return closingStream(try await local(request), onLeaving: .unknown)
+                return closingStream(try await localEndpoint(request), onLeaving: .unknown)
             }
             try await Task.sleep(for: Self.pollInterval)
         }
@@ -62,7 +62,7 @@ struct ControllerForwarder: Sendable {
     /// Responds to a client's probe locally; `nil` if the request must be handled as usual. Clients probe an address
     /// before key operations, which must not wait for a controller. A probe returns this node's own map or health, and
     /// the health also shows whether the node is cut off from its peers.
-    private func probe(_ request: RequestContext, _ local: Endpoint) async throws -> Response? {
+    private func respondToProbe(_ request: RequestContext, _ localEndpoint: Endpoint) async throws -> Response? {
         guard request.headers.contains(where: { $0.name.canonicalName == ServerHealth.probeHeader }) else { return nil }
         switch await service.location() {
         case .here, .retired: return nil
@@ -71,7 +71,7 @@ struct ControllerForwarder: Sendable {
         if request.path == "/health" { return try await passThrough.respond(request, .single) }
         guard request.path == "/map" else { return nil }
         do {
-            return try await local(request)
+            return try await localEndpoint(request)
         } catch is ControllerError {
             // This node has no map to offer, so the request is forwarded as usual.
             return nil
@@ -98,10 +98,12 @@ struct ControllerForwarder: Sendable {
         do {
             switch location {
             case .here, .unknown: return nil
-            case .retired(let nodes): return try await passThrough.dispatch(call(request, location, nil), anyOf: nodes)
+            case .retired(let nodes):
+                return try await passThrough.dispatch(makeCall(request, location, nil), anyOf: nodes)
             case .at(let address):
                 let response = try await send(
-                    call(request, location, mark), to: address, until: Self.isStatus(request) ? deadline : nil)
+                    makeCall(request, location, mark), to: address,
+                    until: Self.isStatusRequest(request) ? deadline : nil)
                 // A former controller that is shutting down rejects requests without applying them.
                 if response?.status == .serviceUnavailable, await service.location() != location { return nil }
                 return response?.status == .misdirectedRequest ? nil : response
@@ -112,7 +114,9 @@ struct ControllerForwarder: Sendable {
         }
     }
 
-    private static func isStatus(_ request: RequestContext) -> Bool { statusPaths.contains(String(request.path)) }
+    private static func isStatusRequest(_ request: RequestContext) -> Bool {
+        statusPaths.contains(String(request.path))
+    }
 
     /// Sends a read through a few peers, and returns the first response from a controller.
     private func relay(_ request: RequestContext, from location: ControllerLocation) async throws -> Response? {
@@ -121,7 +125,7 @@ struct ControllerForwarder: Sendable {
         guard request.method == .get, request.path != "/recover", let (origin, peers) = service.relays else {
             return nil
         }
-        let call: NodeCall = try await call(request, location, .relay(origin))
+        let call: NodeCall = try await makeCall(request, location, .relay(origin))
         let deadline = ContinuousClock.now + Self.statusTimeout
         let addresses: [String] = peers.map(\.address).filter { location != .at($0) }.shuffled()
         for address in addresses.prefix(Self.maximumRelays) where ContinuousClock.now < deadline {
@@ -131,7 +135,8 @@ struct ControllerForwarder: Sendable {
         return nil
     }
 
-    private func call(_ request: RequestContext, _ location: ControllerLocation, _ mark: ForwardingMark?) async throws
+    private func makeCall(_ request: RequestContext, _ location: ControllerLocation, _ mark: ForwardingMark?)
+        async throws
         -> NodeCall
     {
         let body = try await request.body.collect(upTo: Self.maximumBodyLength)
@@ -152,7 +157,7 @@ struct ControllerForwarder: Sendable {
                     return nil
                 }
             }
-            if call.isRead, let isObsolete = call.isObsolete {
+            if call.isRead, let isObsolete = call.hasControllerMoved {
                 group.addTask {
                     repeat {
                         try await Task.sleep(for: Self.pollInterval)

@@ -59,20 +59,20 @@ public struct ControllerHTTPServer: Service {
     public func run() async throws {
         let streams = EventStreams(limit: maximumStreams)
         let caller = NodeCaller(eventLoopGroup, security, streams: streams)
-        let passThrough = PassThrough(service: service, caller: caller, bodyLimits: bodyLimits)
+        let passThrough = RequestProxy(service: service, caller: caller, bodyLimits: bodyLimits)
         let server = HTTPServer(
             host: host, port: port, limits: limits, hosts: hosts, security: security,
             routes: Routes(service, passThrough, StateStreams(service: service, streams: streams)),
             eventLoopGroup: eventLoopGroup, logger: logger,
             clusterID: { [service] in await service.clusterID() },
-            gate: CertificateGate(
-                members: { [service] in await service.members() }, exception: OutsiderAccess.exception),
+            certificateGate: CertificateGate(
+                members: { [service] in await service.members() }, exemption: NonMemberAccess.exemption),
             deliverAudit: { [service] in await service.record($0) }, onBound: onBound)
         do {
             try await withGracefulShutdownHandler {
                 try await server.run()
             } onGracefulShutdown: {
-                streams.end()
+                streams.endAll()
             }
         } catch {
             try await caller.shutdown()

@@ -8,30 +8,30 @@ internal import KVSecurity
 
 extension Routes {
     /// The routes of a controller: its own, and those that it forwards to nodes.
-    init(_ service: any ControllerService, _ passThrough: PassThrough, _ streams: StateStreams) {
-        let operating = RequiredAccess.reading(orChanging: .admin)
+    init(_ service: any ControllerService, _ passThrough: RequestProxy, _ streams: StateStreams) {
+        let operatorAccess = RequiredAccess.read(otherMethods: .admin)
         func forwardedRoute(
             _ path: StaticString, _ policy: ForwardingPolicy, label: String = "forwarded",
-            access: RequiredAccess = .reading(orChanging: .write), inputs: RouteInputs.Table = [.get: []]
+            access: RequiredAccess = .read(otherMethods: .write), inputs: RouteInputs.Table = [.get: []]
         ) -> Route {
             Route(path, label: label, access: access, inputs: inputs) { try await passThrough.respond($0, policy) }
         }
         let (cluster, nodes) = (ClusterEndpoints(service: service), NodeEndpoints(service: service))
         let forwarder = ControllerForwarder(service: service, passThrough: passThrough)
         let routes: [Route] = [
-            forwardedRoute("/kv/*", .single, inputs: RouteInputs.key),
-            forwardedRoute("/keys", .single, inputs: RouteInputs.keys),
-            forwardedRoute("/count", .scan), forwardedRoute("/ttl/*", .single, inputs: RouteInputs.ttl),
+            forwardedRoute("/kv/*", .single, inputs: RouteInputs.keyRoute),
+            forwardedRoute("/keys", .single, inputs: RouteInputs.keysRoute),
+            forwardedRoute("/count", .scan), forwardedRoute("/ttl/*", .single, inputs: RouteInputs.ttlRoute),
             forwardedRoute("/replicas", .single), forwardedRoute("/session", .single, inputs: [.post: .body]),
             forwardedRoute("/backup", .single), forwardedRoute("/backup/page", .single),
-            forwardedRoute("/backup/report", .single, access: .reading(orChanging: .read), inputs: [.post: []]),
+            forwardedRoute("/backup/report", .single, access: .read(otherMethods: .read), inputs: [.post: []]),
             forwardedRoute("/restore/floor", .single, inputs: [.post: []]),
             // Nodes check the permissions for each operation.
-            forwardedRoute("/batch", .batch, access: .reading(orChanging: .read), inputs: [.post: .body]),
-            forwardedRoute("/txn", .transaction, access: .reading(orChanging: .read), inputs: [.post: .body]),
+            forwardedRoute("/batch", .batch, access: .read(otherMethods: .read), inputs: [.post: .body]),
+            forwardedRoute("/txn", .transaction, access: .read(otherMethods: .read), inputs: [.post: .body]),
             Route(
-                "/internal/heartbeat", label: "heartbeat", access: .process, inputs: [.post: .body],
-                respond: nodes.heartbeat),
+                "/internal/heartbeat", label: "heartbeat", access: .clusterProcess, inputs: [.post: .body],
+                respond: nodes.respondToHeartbeat),
             .get("/health", label: "state", respond: cluster.health),
             .get("/nodes", label: "state") { _ in
                 try JSON.response(await service.readWithoutBlocking { await $0.nodes() })
@@ -40,52 +40,58 @@ extension Routes {
                 try JSON.response(await service.readWithoutBlocking { try await $0.partitions() })
             },
             Route(
-                "/nodes/*", label: "state", access: operating, inputs: [.get: [], .post: [], .delete: []],
+                "/nodes/*", label: "state", access: operatorAccess, inputs: [.get: [], .post: [], .delete: []],
                 respond: nodes.respond),
             Route(
-                "/join", label: "state", access: operating, inputs: [.get: [], .post: []],
+                "/join", label: "state", access: operatorAccess, inputs: [.get: [], .post: []],
                 respond: EnrollmentEndpoints(service: service).join),
             Route(
                 "/tokens", label: "state", access: .admin, inputs: [.get: [], .post: [], .delete: []],
                 respond: EnrollmentEndpoints(service: service).tokens),
             .get(
-                "/tokens/backup", label: "state", access: .admin, respond: EnrollmentEndpoints(service: service).backup),
+                "/tokens/backup", label: "state", access: .admin,
+                respond: EnrollmentEndpoints(service: service).backUpTokens),
             Route(
                 "/tokens/restore", label: "state", access: .admin, inputs: [.post: .body],
-                respond: EnrollmentEndpoints(service: service).restore),
+                respond: EnrollmentEndpoints(service: service).restoreTokens),
             Route(
-                "/internal/tokens", label: "heartbeat", access: .process, inputs: [.post: .body],
-                respond: EnrollmentEndpoints(service: service).exchange),
-            Route("/map", label: "state", access: operating, respond: cluster.map),
+                "/internal/tokens", label: "heartbeat", access: .clusterProcess, inputs: [.post: .body],
+                respond: EnrollmentEndpoints(service: service).exchangeTokens),
+            Route("/map", label: "state", access: operatorAccess, respond: cluster.map),
             Route(
-                "/alarm/acknowledge", label: "state", access: operating, inputs: [.post: []],
-                respond: cluster.acknowledge),
+                "/alarm/acknowledge", label: "state", access: operatorAccess, inputs: [.post: []],
+                respond: cluster.acknowledgeAlarm),
             Route(
-                "/policy", label: "state", access: operating, inputs: [.get: [], .put: .body], respond: cluster.policy),
-            Route("/policy/plan", label: "state", access: operating, respond: cluster.policyPlan),
-            .get("/upgrade", label: "state") { _ in try JSON.response(await service.upgrade()) },
+                "/policy", label: "state", access: operatorAccess, inputs: [.get: [], .put: .body],
+                respond: cluster.policy),
+            Route("/policy/plan", label: "state", access: operatorAccess, respond: cluster.policyPlan),
+            .get("/upgrade", label: "state") { _ in try JSON.response(await service.upgradeStatus()) },
             Route(
-                "/upgrade/finish", label: "state", access: operating, inputs: [.post: []],
+                "/upgrade/finish", label: "state", access: operatorAccess, inputs: [.post: []],
                 respond: cluster.finishUpgrade),
-            Route("/controller/retire", label: "state", access: .admin, inputs: [.post: []], respond: cluster.retire),
+            Route(
+                "/controller/retire", label: "state", access: .admin, inputs: [.post: []],
+                respond: cluster.retireController),
             // Planning a recovery blocks other recoveries, so GET needs the same permission as POST.
             Route("/recover", label: "state", access: .admin, inputs: [.get: [], .post: []], respond: cluster.recover),
-            Route("/history", label: "state", access: operating, respond: cluster.history),
+            Route("/history", label: "state", access: operatorAccess, respond: cluster.history),
             forwardedRoute("/watch", .stream, label: "streams", inputs: [.get: .lastEventID]),
             forwarder.forwarding(
                 Route(
-                    "/events", label: "streams", access: operating, inputs: [.get: .lastEventID],
-                    respond: streams.events)),
+                    "/events", label: "streams", access: operatorAccess, inputs: [.get: .lastEventID],
+                    respond: streams.respondWithEvents)),
             forwarder.forwarding(
                 Route(
-                    "/stream", label: "streams", access: operating, inputs: [.get: .lastEventID], respond: streams.state
+                    "/stream", label: "streams", access: operatorAccess, inputs: [.get: .lastEventID],
+                    respond: streams.respondWithState
                 )),
             Route(
-                "/", label: "page", access: operating, inputs: [.get: .ifNoneMatch], respond: ConsoleEndpoint.respond),
+                "/", label: "page", access: operatorAccess, inputs: [.get: .ifNoneMatch],
+                respond: ConsoleEndpoint.respond),
             Route(
-                "/redis/describe", label: "page", access: .reading(orChanging: .read), inputs: [.post: .body],
+                "/redis/describe", label: "page", access: .read(otherMethods: .read), inputs: [.post: .body],
                 respond: DescribeEndpoint.respond),
-            .alive, .version, .whoAmI, .description,
+            .liveness, .version, .whoAmI, .openAPI,
             .readiness("/readyz") { await service.readinessObstacle() },
             .readiness("/readyz/rollout") { await service.readinessObstacle() ?? service.rolloutObstacle },
             Route(
@@ -98,25 +104,26 @@ extension Routes {
                 return ControllerMetrics.response(health, request.metrics)
             },
         ]
-        let rest = Route(
-            "/*", label: "other", access: operating, inputs: [.get: .ifNoneMatch], respond: ConsoleEndpoint.respond)
-        let located = routes.map { $0.label == "state" ? forwarder.forwarding($0) : $0 }
-        self.init(located.map(\.withProblems), otherwise: rest.withProblems)
+        let fallback = Route(
+            "/*", label: "other", access: operatorAccess, inputs: [.get: .ifNoneMatch], respond: ConsoleEndpoint.respond
+        )
+        let controllerRoutes = routes.map { $0.label == "state" ? forwarder.forwarding($0) : $0 }
+        self.init(controllerRoutes.map(\.convertingErrors), otherwise: fallback.convertingErrors)
     }
 }
 
 extension Route {
     fileprivate static func readiness(_ path: StaticString, obstacle: @escaping @Sendable () async -> String?) -> Route
     {
-        .get(path, access: .nothing) { _ in
+        .get(path, access: .unauthenticated) { _ in
             if let reason = await obstacle() { throw Problem.serviceUnavailable("not_ready", reason) }
             return try JSON.response(StatusDocument(status: "ready"))
         }
     }
 
     /// The same route, with errors of the controller converted to problem documents.
-    fileprivate var withProblems: Route {
-        responding { request, respond in
+    fileprivate var convertingErrors: Route {
+        withMiddleware { request, respond in
             do { return try await respond(request) } catch let error as ControllerError { throw Problem(error) }
         }
     }

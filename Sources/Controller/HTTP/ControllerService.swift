@@ -57,6 +57,7 @@ package protocol ControllerService: Sendable {
     func tokenLedger() async throws -> TokenLedger
     /// Merges the backup into the cluster's tokens.
     func restoreTokens(_ backup: TokenLedger) async throws -> TokensDocument
+    /// Merges a process's token report into the cluster's tokens. Returns the merged ledger if the process lacks it.
     func exchangeTokens(_ report: TokenReport) async throws -> TokenLedger?
     /// Revokes the tokens with this name, and adds `token` if there is one.
     func replaceToken(_ name: String, with token: TokenLedger.Token?) async throws -> TokensDocument
@@ -78,7 +79,8 @@ package protocol ControllerService: Sendable {
     func policy() async throws -> PolicyDocument
     func plan(for policy: ReplicationPolicy) async throws -> PolicyPlanDocument
     func setPolicy(_ policy: ReplicationPolicy) async throws
-    func upgrade() async throws -> UpgradeDocument
+    /// The progress of the upgrade to the newest cluster version. Changes nothing.
+    func upgradeStatus() async throws -> UpgradeDocument
     func finishUpgrade() async throws
     /// Moves a separate controller's state to the nodes. Repeating the call is harmless.
     func retire() async throws
@@ -104,9 +106,9 @@ extension ControllerService {
         async throws -> Value
     {
         guard let standby else { return try await read(self) }
-        if let value = try await standby.unlessStalled({ try await read(self) }) { return value }
-        guard let substitute = await standby.controller() else { throw ControllerError.blocked }
-        return try await read(substitute)
+        if let value = try await standby.callUnlessStalled({ try await read(self) }) { return value }
+        guard let standbyController = await standby.controller() else { throw ControllerError.blocked }
+        return try await read(standbyController)
     }
 }
 

@@ -15,15 +15,15 @@ enum DescribeEndpoint {
     private static let maximumBodyLength = 2 << 20
     private static let maximumRecords = 200
 
-    private struct Stored: Decodable {
+    private struct StoredRecord: Decodable {
         let key: String
         /// `nil` for a page that does not exist.
         let value: Data?
     }
 
     private struct Query: Decodable {
-        let records: [Stored]
-        let pages: [Stored]?
+        let records: [StoredRecord]
+        let pages: [StoredRecord]?
     }
 
     private struct Description: Encodable {
@@ -31,25 +31,27 @@ enum DescribeEndpoint {
         let type: String?
         let count: Int?
         let elements: [[String]]
+        /// The key of the page to fetch next to get more elements.
         let needs: String?
         let inconsistent: Bool
     }
 
     static func respond(_ request: RequestContext) async throws -> Response {
-        try request.allow(.post)
-        _ = try QueryParameters(request.query, known: [])
+        try request.requireMethod(.post)
+        _ = try QueryParameters(request.query, allowed: [])
         let body = try await request.body.collect(upTo: maximumBodyLength)
         guard let query = try? JSON.decode(Query.self, from: body) else {
             throw Problem.badRequest(
                 "malformed_json", #"the body is invalid; send {"records":[{"key":KEY,"value":BASE64}]}"#)
         }
-        let stored = query.pages ?? []
-        guard query.records.count <= (stored.isEmpty ? maximumRecords : 1), stored.count <= maximumRecords else {
+        let storedPages = query.pages ?? []
+        guard query.records.count <= (storedPages.isEmpty ? maximumRecords : 1), storedPages.count <= maximumRecords
+        else {
             throw Problem.badRequest(
                 "bad_parameter", "send at most \(maximumRecords) records, or one with at most \(maximumRecords) pages")
         }
         var pages: [Key: [UInt8]?] = [:]
-        for page in stored {
+        for page in storedPages {
             do {
                 pages.updateValue(page.value.map(Array.init), forKey: try Key(validating: Array(page.key.utf8)))
             } catch {
@@ -59,12 +61,12 @@ enum DescribeEndpoint {
         return try JSON.response(["records": query.records.map { describe($0, pages) }])
     }
 
-    private static func describe(_ record: Stored, _ pages: [Key: [UInt8]?]) -> Description? {
+    private static func describe(_ record: StoredRecord, _ pages: [Key: [UInt8]?]) -> Description? {
         #if Redis
         RecordDescription(key: Array(record.key.utf8), value: Array(record.value ?? Data()), pages: pages).map {
             Description(
                 summary: $0.summary, type: $0.type?.name, count: $0.count, elements: $0.elements,
-                needs: $0.needs?.description, inconsistent: $0.isInconsistent)
+                needs: $0.nextPageKey?.description, inconsistent: $0.isInconsistent)
         }
         #else
         nil

@@ -11,20 +11,20 @@ package struct EmbeddedService: ControllerService {
     private let controller: EmbeddedController
     private let directory: ControllerDirectory
     private let settings: ControllerSettings
-    private let own: NodeEndpoint
+    private let localNode: NodeEndpoint
     private let applyRevocations: @Sendable (TokenLedger, _ isVerified: Bool) -> Void
     private let nodeReadinessObstacle: @Sendable () async -> String?
-    private let rollout: @Sendable () -> String?
+    private let nodeRolloutObstacle: @Sendable () -> String?
     private let hostNotes: @Sendable () -> [String]
     private let logger: Logger
 
     /// Creates the service for one node.
-    /// - Parameter own: this node, with the address for key operations.
+    /// - Parameter localNode: this node, with the address for key operations.
     /// - Parameter applyRevocations: receives the token ledgers of nodes that find no controller.
     /// - Parameter hostNotes: returns the health notes about this node's machine; see `Heartbeat.notes`.
     package init(
         _ controller: EmbeddedController, directory: ControllerDirectory, settings: ControllerSettings,
-        own: NodeEndpoint,
+        localNode: NodeEndpoint,
         applyRevocations: @escaping @Sendable (TokenLedger, _ isVerified: Bool) -> Void,
         readinessObstacle: @escaping @Sendable () async -> String?, rolloutObstacle: @escaping @Sendable () -> String?,
         hostNotes: @escaping @Sendable () -> [String], logger: Logger
@@ -33,11 +33,11 @@ package struct EmbeddedService: ControllerService {
         self.logger = logger
         self.applyRevocations = applyRevocations
         nodeReadinessObstacle = readinessObstacle
-        rollout = rolloutObstacle
+        nodeRolloutObstacle = rolloutObstacle
         self.controller = controller
         self.directory = directory
         self.settings = settings
-        self.own = own
+        self.localNode = localNode
     }
 
     package var expectsController: Bool { directory.expectsController }
@@ -46,26 +46,28 @@ package struct EmbeddedService: ControllerService {
 
     package var relays: (origin: String, peers: [NodeEndpoint])? {
         let status: SystemStatus = directory.status
-        let linked: [NodeInfo] = (status.map?.nodes ?? []).filter { status.connected.contains($0.id) }
+        let connectedPeers: [NodeInfo] = (status.map?.nodes ?? []).filter { status.connectedPeers.contains($0.id) }
         return (
-            own.name,
-            linked.compactMap { node in node.controlAddress.map { NodeEndpoint(name: node.name, address: $0) } }
+            localNode.name,
+            connectedPeers.compactMap { node in node.controlAddress.map { NodeEndpoint(name: node.name, address: $0) } }
         )
     }
 
     package func readinessObstacle() async -> String? { await nodeReadinessObstacle() }
-    package var rolloutObstacle: String? { rollout() }
+    package var rolloutObstacle: String? { nodeRolloutObstacle() }
     package func bootstrap() async throws -> BootstrapProgress { try await controller.bootstrap() }
     package func rejoin(through name: String) -> Bool { directory.trust(name) }
 
     package func clusterID() -> String? { directory.status.map.map { String($0.cluster) } }
 
     package func members() -> [NodeInfo] { directory.status.map?.nodes ?? [] }
-    package func record(_ record: AuditRecord) async -> Bool { await controller.active()?.record(record) ?? false }
+    package func record(_ record: AuditRecord) async -> Bool {
+        await controller.activeController()?.record(record) ?? false
+    }
 
     package func location() async -> ControllerLocation {
         if controller.isActive { return .here }
-        guard let address = directory.current, address != directory.own else { return .unknown }
+        guard let address = directory.currentAddress, address != directory.localAddress else { return .unknown }
         return .at(address)
     }
 
@@ -73,12 +75,14 @@ package struct EmbeddedService: ControllerService {
     /// controller.
     package func reachableNodes() -> [NodeEndpoint] {
         let status = directory.status
-        let peers = (status.map?.nodes ?? []).filter { $0.name != own.name && status.connected.contains($0.id) }
-        return [own] + peers.map { NodeEndpoint(name: $0.name, address: $0.address, isDoubtful: true) }
+        let peers = (status.map?.nodes ?? []).filter {
+            $0.name != localNode.name && status.connectedPeers.contains($0.id)
+        }
+        return [localNode] + peers.map { NodeEndpoint(name: $0.name, address: $0.address, isUnreliable: true) }
     }
 
-    private func active() async throws -> Controller {
-        guard let active = await controller.active() else {
+    private func requireActiveController() async throws -> Controller {
+        guard let active = await controller.activeController() else {
             throw ControllerError(.notActive, Self.noControllerMessage)
         }
         return active
@@ -86,55 +90,57 @@ package struct EmbeddedService: ControllerService {
 
     /// The controller, if it is already active. This call does not wait for a takeover in progress, which blocks for
     /// seconds if disks hang.
-    private func running() async -> Controller? { controller.isActive ? await controller.active() : nil }
+    private func alreadyActiveController() async -> Controller? {
+        controller.isActive ? await controller.activeController() : nil
+    }
 
     private func activeOrStandby() async -> Controller? {
-        if let active = await running() { return active }
+        if let active = await alreadyActiveController() { return active }
         return await controller.standby.controller()
     }
 
-    private func readable() async throws -> Controller {
-        guard let readable = await activeOrStandby() else {
+    private func requireActiveOrStandby() async throws -> Controller {
+        guard let source = await activeOrStandby() else {
             throw ControllerError(.notActive, Self.noControllerMessage)
         }
-        return readable
+        return source
     }
 
     // MARK: Reads
 
     package func snapshot() async -> StateDocument {
-        let active = await running()
+        let active = await alreadyActiveController()
         guard let source = active == nil ? await controller.standby.controller() : active else {
-            return emptyState(await controller.foundingStatus(member: directory.member))
+            return emptyState(await controller.foundingStatus(member: directory.addressOfNodeWithMap))
         }
         var state = await source.snapshot()
-        if active != nil { state.health.active = own.name }
+        if active != nil { state.health.active = localNode.name }
         return state
     }
 
     /// The state to report while the node has no cluster map yet, or its separate controller is down.
     private func emptyState(_ founding: FoundingStatus) -> StateDocument {
         let (map, claimants): (ClusterMap?, [String]) = (directory.status.map, directory.claimants)
-        let waiting: String =
-            founding.awaited.isEmpty ? "all configured nodes" : founding.awaited.joined(separator: ", ")
+        let awaitedNames: String =
+            founding.awaitedNodes.isEmpty ? "all configured nodes" : founding.awaitedNodes.joined(separator: ", ")
         let cause: String =
             claimants.isEmpty
-            ? founding.obstacle ?? "A new cluster waits for \(waiting)"
+            ? founding.obstacle ?? "A new cluster waits for \(awaitedNames)"
             : "It cannot verify the nodes that claim to run one: \(claimants.joined(separator: ", ")). It waits for "
                 + "kv bootstrap --from"
         let reason =
             map == nil
-            ? "\(own.name) has no cluster map and has found no controller. \(cause)."
-            : "\(own.name) cannot reach the controller, so the state of the cluster is unknown."
+            ? "\(localNode.name) has no cluster map and has found no controller. \(cause)."
+            : "\(localNode.name) cannot reach the controller, so the state of the cluster is unknown."
         var health = HealthDocument(
             verdict: map == nil ? .starting : .degraded, reasons: [reason],
-            notes: hostNotes().map { "\(own.name) \($0)" }, cluster: settings.cluster,
+            notes: hostNotes().map { "\(localNode.name) \($0)" }, cluster: settings.cluster,
             mapEpoch: map?.epoch ?? 0, nodes: .init(up: 0, down: 0, total: 0), partitions: PartitionCountsDocument(),
             alarm: nil, storable: false, recoveryNeeded: false)
         (health.reasonCodes, health.reasonNodes) = ([.noController], [nil])
         health.clusterID = map.map { String($0.cluster) }
-        if map == nil, let address = directory.own {
-            health.advice = claimants.map { Advice.trust($0, at: address, settings) } + founding.advice
+        if map == nil, let address = directory.localAddress {
+            health.advice = claimants.map { Advice.trustMemberStep($0, at: address, settings) } + founding.advice
         }
         return StateDocument(
             health: health, nodes: NodesDocument(nodes: []),
@@ -143,76 +149,80 @@ package struct EmbeddedService: ControllerService {
 
     package func health() async -> HealthDocument { await snapshot().health }
     package func nodes() async -> NodesDocument { await activeOrStandby()?.nodes() ?? NodesDocument(nodes: []) }
-    package func node(_ name: String) async throws -> NodeDocument { try await readable().node(name) }
-    package func partitions() async throws -> PartitionsDocument { try await readable().partitions() }
-    package func map() async throws -> MapDocument { try await readable().map() }
-    package func map(key: String) async throws -> KeyMapDocument { try await readable().map(key: key) }
-    package func policy() async throws -> PolicyDocument { try await readable().policy() }
+    package func node(_ name: String) async throws -> NodeDocument { try await requireActiveOrStandby().node(name) }
+    package func partitions() async throws -> PartitionsDocument { try await requireActiveOrStandby().partitions() }
+    package func map() async throws -> MapDocument { try await requireActiveOrStandby().map() }
+    package func map(key: String) async throws -> KeyMapDocument { try await requireActiveOrStandby().map(key: key) }
+    package func policy() async throws -> PolicyDocument { try await requireActiveOrStandby().policy() }
     package func plan(for policy: ReplicationPolicy) async throws -> PolicyPlanDocument {
-        try await active().plan(for: policy)
+        try await requireActiveController().plan(for: policy)
     }
-    package func upgrade() async throws -> UpgradeDocument { try await readable().upgrade() }
-    package func drainPlan(_ name: String) async throws -> DrainPlanDocument { try await active().drainPlan(name) }
+    package func upgradeStatus() async throws -> UpgradeDocument { try await requireActiveOrStandby().upgradeStatus() }
+    package func drainPlan(_ name: String) async throws -> DrainPlanDocument {
+        try await requireActiveController().drainPlan(name)
+    }
 
     /// Only the active controller returns events, because a standby's event IDs would collide with those of the next
     /// controller.
     package func events(after: UInt64?, limit: Int) async -> EventsDocument {
-        await running()?.events(after: after, limit: limit) ?? EventsDocument(events: [])
+        await alreadyActiveController()?.events(after: after, limit: limit) ?? EventsDocument(events: [])
     }
 
     package func history(_ range: HistoryDocument.Range, of name: String?) async throws -> HistoryDocument {
-        try await readable().history(range, of: name)
+        try await requireActiveOrStandby().history(range, of: name)
     }
 
     /// Queries only the active controller, because a node must never discard its data on the basis of a standby's view.
     package func obstacle(toWiping name: String) async -> String? {
-        guard let active = await controller.active() else { return "no controller is active" }
+        guard let active = await controller.activeController() else { return "no controller is active" }
         return await active.obstacle(toWiping: name)
     }
 
     // MARK: Joining and tokens
 
     package func checkJoin(_ name: String, ticket: JoinTicket?, kind: InvitationKind) async throws -> JoinDocument {
-        try await active().checkJoin(name, ticket: ticket, kind: kind)
+        try await requireActiveController().checkJoin(name, ticket: ticket, kind: kind)
     }
 
     package func invite(_ name: String, seconds: Int, kind: InvitationKind) async throws -> JoinDocument {
-        try await active().invite(name, seconds: seconds, kind: kind)
+        try await requireActiveController().invite(name, seconds: seconds, kind: kind)
     }
 
     package func exchangeTokens(_ report: TokenReport) async throws -> TokenLedger? {
-        try await active().exchangeTokens(report)
+        try await requireActiveController().exchangeTokens(report)
     }
 
-    package func tokens() async throws -> TokensDocument { try await active().tokens() }
-    package func tokenLedger() async throws -> TokenLedger { try await active().tokenLedger() }
+    package func tokens() async throws -> TokensDocument { try await requireActiveController().tokens() }
+    package func tokenLedger() async throws -> TokenLedger { try await requireActiveController().tokenLedger() }
 
     package func restoreTokens(_ backup: TokenLedger) async throws -> TokensDocument {
-        try await active().restoreTokens(backup)
+        try await requireActiveController().restoreTokens(backup)
     }
 
     package func replaceToken(_ name: String, with token: TokenLedger.Token?) async throws -> TokensDocument {
-        try await active().replaceToken(name, with: token)
+        try await requireActiveController().replaceToken(name, with: token)
     }
 
     // MARK: Changes
 
-    package func drain(_ name: String) async throws { try await active().drain(name) }
-    package func undrain(_ name: String) async throws { try await active().undrain(name) }
-    package func compact(_ name: String) async throws -> Bool { try await active().compact(name) }
+    package func drain(_ name: String) async throws { try await requireActiveController().drain(name) }
+    package func undrain(_ name: String) async throws { try await requireActiveController().undrain(name) }
+    package func compact(_ name: String) async throws -> Bool { try await requireActiveController().compact(name) }
     package func remove(_ name: String, afterStop: Bool) async throws {
-        try await active().remove(name, afterStop: afterStop)
+        try await requireActiveController().remove(name, afterStop: afterStop)
     }
     package func transferLeadership(from name: String) async throws -> Bool {
-        try await active().transferLeadership(from: name)
+        try await requireActiveController().transferLeadership(from: name)
     }
-    package func acknowledgeAlarm() async throws -> [String] { try await active().acknowledgeAlarm() }
-    package func setPolicy(_ policy: ReplicationPolicy) async throws { try await active().setPolicy(policy) }
-    package func finishUpgrade() async throws { try await active().finishUpgrade() }
+    package func acknowledgeAlarm() async throws -> [String] { try await requireActiveController().acknowledgeAlarm() }
+    package func setPolicy(_ policy: ReplicationPolicy) async throws {
+        try await requireActiveController().setPolicy(policy)
+    }
+    package func finishUpgrade() async throws { try await requireActiveController().finishUpgrade() }
 
     /// Succeeds without a change if an embedded controller is active, because the separate controller has then already
     /// retired.
-    package func retire() async throws { _ = try await active() }
+    package func retire() async throws { _ = try await requireActiveController() }
 
     package func recover(_ request: RecoveryRequest) async throws -> RecoveryDocument {
         // Reject the request if the cluster has a separate controller. A recovery here would switch the cluster to an
@@ -227,7 +237,7 @@ package struct EmbeddedService: ControllerService {
 
     package func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
         let standing: Standing = directory.standing(of: heartbeat)
-        if directory.noteSender(of: heartbeat, as: standing) {
+        if directory.recordSender(of: heartbeat, as: standing) {
             logger.warning(
                 "an unverified node reports an existing cluster; if it is a member, run `kv bootstrap --from NAME` against this node's control port",
                 metadata: ["name": "\(heartbeat.name)"])

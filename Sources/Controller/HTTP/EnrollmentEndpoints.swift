@@ -9,7 +9,7 @@ internal import KVSecurity
 /// The endpoints `/bootstrap`, `/join` and `/tokens`.
 struct EnrollmentEndpoints {
     private static let distributionTimeout: Duration = .seconds(3)
-    private static let day = 86_400
+    private static let secondsPerDay = 86_400
     /// Names that no node may have. A node's certificate is `NAME.crt`, and `ca.crt` and `controller.crt` have other
     /// purposes.
     private static let reservedNames = ["ca", "controller"]
@@ -17,14 +17,14 @@ struct EnrollmentEndpoints {
     let service: any ControllerService
 
     func bootstrap(_ request: RequestContext) async throws -> Response {
-        try request.allow(.post)
-        let query = try QueryParameters(request.query, known: ["from"])
+        try request.requireMethod(.post)
+        let query = try QueryParameters(request.query, allowed: ["from"])
         if let id = await service.clusterID() {
             request.audit?.isRepetition = true
             return try JSON.response(BootstrapDocument(clusterID: id))
         }
         if let name = try query.text("from") {
-            guard AccessToken.isName(name) else {
+            guard AccessToken.isValidName(name) else {
                 throw Problem.badRequest("bad_parameter", "from must be a node's name")
             }
             let isNew: Bool = try service.rejoin(through: name)
@@ -39,11 +39,11 @@ struct EnrollmentEndpoints {
 
     /// GET checks a name, and optionally an invitation. POST creates an invitation.
     func join(_ request: RequestContext) async throws -> Response {
-        try request.allow(.get, .head, .post)
+        try request.requireMethod(.get, .head, .post)
         let isInviting = request.method == .post
         let query = try QueryParameters(
             request.query,
-            known: ["name", "replace"] + (isInviting ? ["ttl", "configured"] : ["cluster_id", "invitation"]))
+            allowed: ["name", "replace"] + (isInviting ? ["ttl", "configured"] : ["cluster_id", "invitation"]))
         let name = try name(in: query)
         guard name.first != "-", name.last != "-", !Self.reservedNames.contains(name) else {
             throw Problem.badRequest(
@@ -54,16 +54,16 @@ struct EnrollmentEndpoints {
         guard isInviting else {
             return try JSON.response(await service.checkJoin(name, ticket: ticket(in: query), kind: kind))
         }
-        let seconds = try query.integer("ttl", in: 1...30 * Self.day) ?? Self.day
+        let seconds = try query.integer("ttl", in: 1...30 * Self.secondsPerDay) ?? Self.secondsPerDay
         return try JSON.response(await service.invite(name, seconds: seconds, kind: kind))
     }
 
     func tokens(_ request: RequestContext) async throws -> Response {
-        try request.allow(.get, .head, .post, .delete)
+        try request.requireMethod(.get, .head, .post, .delete)
         let parameters: [HTTPRequest.Method: [String]] = [
             .post: ["name", "rights", "prefix"], .delete: ["name", "id"],
         ]
-        let query = try QueryParameters(request.query, known: parameters[request.method] ?? [])
+        let query = try QueryParameters(request.query, allowed: parameters[request.method] ?? [])
         try requireSecurity(request)
         switch request.method {
         case .post: return try await addToken(query, for: request)
@@ -72,16 +72,16 @@ struct EnrollmentEndpoints {
         }
     }
 
-    func backup(_ request: RequestContext) async throws -> Response {
+    func backUpTokens(_ request: RequestContext) async throws -> Response {
         try requireSecurity(request)
         return try JSON.response(await service.tokenLedger())
     }
 
-    func restore(_ request: RequestContext) async throws -> Response {
-        try request.allow(.post)
-        _ = try QueryParameters(request.query, known: [])
+    func restoreTokens(_ request: RequestContext) async throws -> Response {
+        try request.requireMethod(.post)
+        _ = try QueryParameters(request.query, allowed: [])
         try requireSecurity(request)
-        let body = try await request.body.collect(upTo: 2 * TokenLedger.maximumSize)
+        let body = try await request.body.collect(upTo: 2 * TokenLedger.maximumEncodedBytes)
         let backup: TokenLedger
         do { backup = try JSON.decode(TokenLedger.self, from: body) } catch {
             throw Problem.badRequest("bad_parameter", "the body must be a response of GET /tokens/backup")
@@ -99,9 +99,9 @@ struct EnrollmentEndpoints {
     {
         var document: TokensDocument = change
         let sender: String = request.grant.name
-        let isRevoked: Bool = sender == name || !change.tokens.contains { $0.name == sender }
+        let isSenderRevoked: Bool = sender == name || !change.tokens.contains { $0.name == sender }
         let deadline: ContinuousClock.Instant = .now + Self.distributionTimeout
-        while isRevoked, !document.lagging.isEmpty, .now < deadline {
+        while isSenderRevoked, !document.lagging.isEmpty, .now < deadline {
             try await Task.sleep(for: .milliseconds(50))
             // The change is saved, and the response may carry a new secret, so a controller failover during the wait
             // must not turn the response into an error.
@@ -119,12 +119,12 @@ struct EnrollmentEndpoints {
 
     /// Synchronizes the tokens of a separate controller that has handed over to an embedded one. That process still
     /// authenticates clients, but sends no heartbeats.
-    func exchange(_ request: RequestContext) async throws -> Response {
-        try request.allow(.post)
+    func exchangeTokens(_ request: RequestContext) async throws -> Response {
+        try request.requireMethod(.post)
         guard request.grant != .everything, request.grant.isProcess("controller") else {
             throw Problem(.forbidden, "forbidden", "this request requires the controller's certificate")
         }
-        let body = try await request.body.collect(upTo: 4 * TokenLedger.maximumSize)
+        let body = try await request.body.collect(upTo: 4 * TokenLedger.maximumEncodedBytes)
         let report: TokenReport
         do { report = try JSON.decode(TokenReport.self, from: body) } catch {
             throw Problem.badRequest("malformed_heartbeat", "the body is not a token report")
@@ -160,8 +160,8 @@ struct EnrollmentEndpoints {
     }
 
     private func name(in query: QueryParameters) throws -> String {
-        guard let name = try query.text("name"), AccessToken.isName(name) else {
-            throw Problem.badRequest("bad_parameter", "name must have \(AccessToken.names)")
+        guard let name = try query.text("name"), AccessToken.isValidName(name) else {
+            throw Problem.badRequest("bad_parameter", "name must have \(AccessToken.nameRequirements)")
         }
         return name
     }

@@ -7,6 +7,7 @@ struct ForwardedTarget {
     let node: String?
     /// The client's timeout for the operation.
     let timeout: Duration
+    /// Whether the query has a `stream` parameter.
     private(set) var requestsStream: Bool = false
     /// The path and query, without `node`. A local read keeps that parameter, so that the receiver can check that it is
     /// the intended node.
@@ -19,7 +20,7 @@ struct ForwardedTarget {
         var node: String?
         var milliseconds = 5_000
         var isLocal = false
-        var kept: [Substring] = []
+        var forwardedPairs: [Substring] = []
         for pair in (request.query ?? "").split(separator: "&") {
             let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             guard let name = percentDecoded(parts[0].utf8, plusIsSpace: true),
@@ -35,14 +36,14 @@ struct ForwardedTarget {
             case "timeout": milliseconds = min(max(Int(text) ?? milliseconds, 0), 60_000)
             default: break
             }
-            kept.append(pair)
+            forwardedPairs.append(pair)
         }
         guard let path = percentDecoded(request.path.utf8) else { throw ForwardedTarget.badEscape }
         // Reject a path that is not UTF-8, because the HTTP client that forwards the request would treat it as empty.
         guard String(validating: path, as: UTF8.self) != nil else {
             throw Problem.badRequest("bad_key", KeyError.notUTF8.description)
         }
-        var query = kept.joined(separator: "&")
+        var query = forwardedPairs.joined(separator: "&")
         if isLocal, let node {
             query += (query.isEmpty ? "" : "&") + "node=" + node.percentEncoded
         }
@@ -57,13 +58,13 @@ struct ForwardedTarget {
     /// Escapes characters that a request target must not contain. Existing escapes are kept, so the node decodes once
     /// and gets the bytes that the client intended.
     private static func escape(_ text: String) -> String {
-        let allowed = { (byte: UInt8) in
+        let isAllowed = { (byte: UInt8) in
             byte > 0x20 && byte < 0x7F && !"\"<>\\^`{|}#[]".utf8.contains(byte)
         }
-        if text.utf8.allSatisfy(allowed) { return text }
+        if text.utf8.allSatisfy(isAllowed) { return text }
         var result: [UInt8] = []
         for byte in text.utf8 {
-            if allowed(byte) {
+            if isAllowed(byte) {
                 result.append(byte)
             } else {
                 let digits = String(byte, radix: 16, uppercase: true)

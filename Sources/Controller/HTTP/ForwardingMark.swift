@@ -11,11 +11,11 @@ enum ForwardingMark: Equatable {
     /// Like `direct`, on behalf of the named node.
     case relayed(String)
 
-    private static let header: String = "x-kv-forwarded"
+    private static let headerName: String = "x-kv-forwarded"
 
     /// Returns `nil` for a request that comes directly from a client.
     init?(_ request: RequestContext) {
-        guard let field = request.headers.first(where: { $0.name.canonicalName == Self.header }) else { return nil }
+        guard let field = request.headers.first(where: { $0.name.canonicalName == Self.headerName }) else { return nil }
         let words: [Substring] = field.value.split(separator: " ", maxSplits: 1)
         switch (words.first, words.dropFirst().first) {
         case ("relay", let origin?): self = .relay(String(origin))
@@ -24,11 +24,11 @@ enum ForwardingMark: Equatable {
         }
     }
 
-    var field: (name: String, value: String) {
+    var headerField: (name: String, value: String) {
         switch self {
-        case .direct: (Self.header, "true")
-        case .relay(let origin): (Self.header, "relay \(origin)")
-        case .relayed(let origin): (Self.header, "relayed \(origin)")
+        case .direct: (Self.headerName, "true")
+        case .relay(let origin): (Self.headerName, "relay \(origin)")
+        case .relayed(let origin): (Self.headerName, "relayed \(origin)")
         }
     }
 }

@@ -6,15 +6,15 @@ struct ForwardingPolicy: Sendable {
     private(set) var listsOperations = false
     /// The timeout for the entire request, on routes where the client's timeout applies to each operation separately.
     /// If `nil`, the request's deadline is derived from the client's timeout.
-    private(set) var totalTime: Duration?
+    private(set) var totalTimeout: Duration?
     /// Whether the request is a scan. A healthy node may spend a fifth of the client's timeout on a scan, so it is
     /// given that much more time before it counts as slow.
     private(set) var isScan = false
 
     static let single = ForwardingPolicy()
     static let scan = ForwardingPolicy(isScan: true)
-    static let batch = ForwardingPolicy(listsOperations: true, totalTime: .seconds(65))
+    static let batch = ForwardingPolicy(listsOperations: true, totalTimeout: .seconds(65))
     static let transaction = ForwardingPolicy(listsOperations: true)
-    static let recovery = ForwardingPolicy(totalTime: .seconds(65))
+    static let recovery = ForwardingPolicy(totalTimeout: .seconds(65))
     static let stream = ForwardingPolicy(isStream: true)
 }

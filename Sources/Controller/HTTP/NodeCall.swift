@@ -8,7 +8,7 @@ internal import NIOHTTP1
 /// A client's request, prepared for forwarding. It can be sent to one node, or to several in turn.
 struct NodeCall: Sendable {
     /// The time that is added to the client's timeout to get the call's deadline.
-    private static let grace = Duration.seconds(2)
+    private static let deadlineMargin = Duration.seconds(2)
 
     let method: HTTPRequest.Method
     /// Whether the request changes nothing, so that it can be sent to any number of nodes.
@@ -18,24 +18,25 @@ struct NodeCall: Sendable {
     /// Whether the results of a batch must be forwarded as they arrive.
     let streamsResults: Bool
     private let uri: String
-    private var fields: [(name: String, value: String)]
+    private var headerFields: [(name: String, value: String)]
     let body: ByteBuffer
     let deadline: NIODeadline
+    /// The client against whose stream limit a streamed response counts.
     let client: EventStreams.Client
     let isStream: Bool
     /// A check that returns whether the controller has moved since the request was made. It is `nil` unless the request
     /// is for the controller.
-    private(set) var isObsolete: (@Sendable () async -> Bool)?
+    private(set) var hasControllerMoved: (@Sendable () async -> Bool)?
     /// How long a healthy node may take to process the call, in addition to the usual latency.
-    let workTime: Duration
+    let processingTime: Duration
 
-    var isForController: Bool { isObsolete != nil }
+    var isForController: Bool { hasControllerMoved != nil }
 
     init(_ request: RequestContext, _ target: ForwardedTarget, _ body: ByteBuffer, _ policy: ForwardingPolicy) {
         isStream = policy.isStream
-        workTime = policy.isScan ? target.timeout / 5 : .zero
+        processingTime = policy.isScan ? target.timeout / 5 : .zero
         method = request.method
-        let operations = policy.listsOperations ? NodeCall.operations(in: body) : nil
+        let operations = policy.listsOperations ? NodeCall.operationKinds(in: body) : nil
         isRead = method == .get || method == .head || operations?.hasOthers == false
         hasGets = operations?.hasGets == true
         streamsResults = operations != nil && target.requestsStream
@@ -46,17 +47,17 @@ struct NodeCall: Sendable {
         let forwardedHeaders: [HTTPField.Name] = [
             .authorization, .contentType, .accept, .ifMatch, .ifNoneMatch, .lastEventID,
         ]
-        fields =
+        headerFields =
             forwardedHeaders.compactMap { name in request.headers[name].map { (name: name.rawName, value: $0) } }
             + [(name: HTTPField.Name.requestID.rawName, value: request.id)]
-        if let audit = request.audit { fields.append((name: AuditedRequest.clientHeader, value: audit.client)) }
-        deadline = .now() + TimeAmount(policy.totalTime ?? target.timeout + NodeCall.grace)
+        if let audit = request.audit { headerFields.append((name: AuditedRequest.clientHeader, value: audit.client)) }
+        deadline = .now() + TimeAmount(policy.totalTimeout ?? target.timeout + NodeCall.deadlineMargin)
     }
 
     func request(to node: NodeEndpoint, _ scheme: String) -> HTTPClientRequest {
         var request = HTTPClientRequest(url: "\(scheme)://\(node.address)\(uri)")
         request.method = HTTPMethod(rawValue: method.rawValue)
-        for (name, value) in fields { request.headers.add(name: name, value: value) }
+        for (name, value) in headerFields { request.headers.add(name: name, value: value) }
         if body.readableBytes > 0 { request.body = .bytes(body) }
         return request
     }
@@ -64,9 +65,9 @@ struct NodeCall: Sendable {
     /// Returns whether a body has gets, and whether it has other operations. Returns `nil` if the body cannot be
     /// parsed, in which case the node rejects it. The body is only scanned, because a parsed document would take many
     /// times its size in memory.
-    private static func operations(in body: ByteBuffer) -> (hasGets: Bool, hasOthers: Bool)? {
+    private static func operationKinds(in body: ByteBuffer) -> (hasGets: Bool, hasOthers: Bool)? {
         var (hasGets, hasOthers) = (false, false)
-        func operation(_ json: inout JSONScanner) throws(JSONError) {
+        func scanOperation(_ json: inout JSONScanner) throws(JSONError) {
             var isGet = false
             try json.object { (name, json) throws(JSONError) in
                 if name == "op" {
@@ -82,7 +83,7 @@ struct NodeCall: Sendable {
                 try json.object { (name, json) throws(JSONError) in
                     // A batch has `operations`, a transaction `then` and `else`.
                     guard ["operations", "then", "else"].contains(name) else { return _ = try json.skipValue() }
-                    if !json.acceptNull() { try json.array(operation) }
+                    if !json.acceptNull() { try json.array(scanOperation) }
                 }
             }
             return (hasGets, hasOthers)
@@ -95,20 +96,20 @@ struct NodeCall: Sendable {
 extension NodeCall {
     init(
         _ request: RequestContext, _ body: ByteBuffer, forControllerWith mark: ForwardingMark?,
-        isObsolete: @escaping @Sendable () async -> Bool
+        hasControllerMoved: @escaping @Sendable () async -> Bool
     ) throws {
         let isRecovery = request.path == "/recover"
-        let followsEvents = request.path == "/events" && AcceptList(request.headers[.accept]).names("text/event-stream")
+        let streamsEvents = request.path == "/events" && AcceptList(request.headers[.accept]).lists("text/event-stream")
         let policy: ForwardingPolicy =
-            isRecovery ? .recovery : followsEvents || request.path == "/stream" ? .stream : .single
+            isRecovery ? .recovery : streamsEvents || request.path == "/stream" ? .stream : .single
         self.init(request, try ForwardedTarget(request, selectsNode: false), body, policy)
-        self.isObsolete = isObsolete
+        self.hasControllerMoved = hasControllerMoved
         if let mark {
-            fields.append(mark.field)
+            headerFields.append(mark.headerField)
             // Forward the cluster ID, because the controller's address may lead to another cluster. A controller that
             // is recovering has no ID to compare yet.
             for field in request.headers where field.name.canonicalName == "kv-cluster-id" && !isRecovery {
-                fields.append((name: field.name.rawName, value: field.value))
+                headerFields.append((name: field.name.rawName, value: field.value))
             }
         } else if isRecovery {
             // Treat a request for a recovery plan as a write, so that it is sent only once. A slow read is sent to

@@ -17,7 +17,7 @@ struct NodeCaller: Sendable {
     private static let maximumBufferedLength = 64 << 10
     /// The timeout for delivering a write request, such as a drain, to the controller. It is shorter than the default
     /// deadline of a call, so that the request cannot arrive after its caller has been advised to check the status.
-    private static let changeDeliveryTimeout: TimeAmount = .seconds(5)
+    private static let controllerWriteDeliveryTimeout: TimeAmount = .seconds(5)
 
     struct NodeResponse: Sendable {
         var response: Response
@@ -29,12 +29,12 @@ struct NodeCaller: Sendable {
 
     /// The client for reads other than streams. Streams use `streamClient`, because they are long-lived and must not
     /// occupy the connections of other requests.
-    private let client: HTTPClient
+    private let readClient: HTTPClient
     private let streamClient: HTTPClient
     /// The clients for writes to nodes: one client for each event loop, as `HTTPClient.sendOnce` requires.
     private let writeClients: [HTTPClient]
     /// The client for write requests that are forwarded to the active controller.
-    private let changeClient: HTTPClient
+    private let controllerWriteClient: HTTPClient
     /// The scheme of requests to nodes: `http` or `https`.
     private let scheme: String
     private let streams: EventStreams
@@ -45,22 +45,22 @@ struct NodeCaller: Sendable {
         // The connection pool is large enough that requests need not queue here, because the nodes enforce their own
         // connection limits.
         let settings = ConnectionSettings(connectTimeout: .seconds(1), connectionsPerHost: 4_096)
-        client = settings.makeClient(on: group, tls: certificates?.client)
+        readClient = settings.makeClient(on: group, tls: certificates?.client)
         streamClient = settings.makeClient(on: group, tls: certificates?.client)
         writeClients = group.makeIterator().map { settings.makeClient(on: $0, tls: security.certificates?.client) }
-        changeClient = ConnectionSettings(
-            connectTimeout: .seconds(1), deliveryTimeout: Self.changeDeliveryTimeout, connectionsPerHost: 4_096
+        controllerWriteClient = ConnectionSettings(
+            connectTimeout: .seconds(1), deliveryTimeout: Self.controllerWriteDeliveryTimeout, connectionsPerHost: 4_096
         ).makeClient(on: group.next(), tls: certificates?.client)
         scheme = security.scheme
         self.streams = streams
     }
 
     func shutdown() async throws {
-        for client in [client, streamClient, changeClient] + writeClients { try await client.shutdown() }
+        for client in [readClient, streamClient, controllerWriteClient] + writeClients { try await client.shutdown() }
     }
 
     func send(_ call: NodeCall, to node: NodeEndpoint) async throws -> NodeResponse {
-        let client = call.isStream ? streamClient : client
+        let client = call.isStream ? streamClient : readClient
         var request = call.request(to: node, scheme)
         request.tlsConfiguration = certificates?.renewedClient
         let upstream =
@@ -86,7 +86,7 @@ struct NodeCaller: Sendable {
                 isNodeLocalFailure: status == .serviceUnavailable && NodeCaller.isNodeLocalFailure(body),
                 isNotReadyRejection: status == .serviceUnavailable && NodeCaller.isNotReadyRejection(body))
         }
-        if call.isStream, status == .ok { return NodeResponse(response: try watch(upstream, headers, for: call)) }
+        if call.isStream, status == .ok { return NodeResponse(response: try relayStream(upstream, headers, for: call)) }
         return NodeResponse(
             response: Response(
                 status: status, headers: headers,
@@ -99,7 +99,7 @@ struct NodeCaller: Sendable {
     /// Sends a write. If that fails, the error shows whether the write may have reached the node. The response is
     /// buffered, unless the request contains gets, which can make it large, or requests streamed results.
     private func write(_ request: HTTPClientRequest, _ call: NodeCall) async throws -> HTTPClientResponse {
-        let client: HTTPClient = call.isForController ? changeClient : nearestWriteClient
+        let client: HTTPClient = call.isForController ? controllerWriteClient : currentLoopWriteClient
         if call.hasGets || call.streamsResults {
             return try await client.stream(request, body: call.body, until: call.deadline)
         }
@@ -113,9 +113,9 @@ struct NodeCaller: Sendable {
             body: .bytes(ByteBuffer(bytes: upstream.body)))
     }
 
-    private var nearestWriteClient: HTTPClient {
-        let loop: any EventLoop = client.eventLoopGroup.any()
-        return writeClients.first { $0.eventLoopGroup === loop } ?? changeClient
+    private var currentLoopWriteClient: HTTPClient {
+        let loop: any EventLoop = readClient.eventLoopGroup.any()
+        return writeClients.first { $0.eventLoopGroup === loop } ?? controllerWriteClient
     }
 
     private static func isNotReadyRejection(_ body: ByteBuffer) -> Bool {
@@ -124,16 +124,18 @@ struct NodeCaller: Sendable {
     }
 
     private static func isNodeLocalFailure(_ body: ByteBuffer) -> Bool {
-        let ownLimits = ["overloaded", "too_many_streams", "not_ready", "no_map", "storage_failed"]
-        return ProblemDocument(Array(body.readableBytesView))?.code.map(ownLimits.contains) ?? false
+        let nodeLocalCodes = ["overloaded", "too_many_streams", "not_ready", "no_map", "storage_failed"]
+        return ProblemDocument(Array(body.readableBytesView))?.code.map(nodeLocalCodes.contains) ?? false
     }
 
     /// Returns a response that relays an unbounded stream, such as a watch, to the client. The stream can be idle for
     /// up to a minute.
-    private func watch(_ upstream: HTTPClientResponse, _ headers: HTTPFields, for call: NodeCall) throws -> Response {
+    private func relayStream(_ upstream: HTTPClientResponse, _ headers: HTTPFields, for call: NodeCall) throws
+        -> Response
+    {
         var response = try streams.stream(for: call.client) { [streams] writer in
             try await StreamRelay.copy(upstream.body, to: &writer) {
-                await call.isObsolete?() == true || streams.shouldEnd
+                await call.hasControllerMoved?() == true || streams.shouldEnd
             }
         }
         for field in headers { response.headers[field.name] = field.value }
@@ -150,11 +152,13 @@ struct NodeCaller: Sendable {
 enum CallFailure {
     /// No part of the request can have reached the node.
     case notSent
-    case broken
-    case late
+    /// The connection failed, and the node may have received the request.
+    case connectionFailed
+    /// The request timed out or was cancelled, and the node may have received it.
+    case timedOut
 
     init(_ error: any Error) {
         let failure = error as? TransportFailure ?? TransportFailure(error)
-        self = failure.isUnsent ? .notSent : failure.isTimedOut || failure.isCancelled ? .late : .broken
+        self = failure.isUnsent ? .notSent : failure.isTimedOut || failure.isCancelled ? .timedOut : .connectionFailed
     }
 }

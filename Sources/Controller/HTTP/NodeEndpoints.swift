@@ -18,7 +18,7 @@ struct NodeEndpoints {
         let parts = request.path.dropFirst("/nodes/".count).split(separator: "/", omittingEmptySubsequences: false)
         let isRemoval: Bool = parts.count == 1 && request.method == .delete
         let isDrain: Bool = parts.count == 2 && parts.last == "drain"
-        let query = try QueryParameters(request.query, known: isRemoval ? ["after_stop"] : isDrain ? ["plan"] : [])
+        let query = try QueryParameters(request.query, allowed: isRemoval ? ["after_stop"] : isDrain ? ["plan"] : [])
         guard let first = parts.first, let bytes = percentDecoded(first.utf8), !bytes.isEmpty,
             let name = String(validating: bytes, as: UTF8.self)
         else { throw Problem.notFound(path: request.path) }
@@ -26,32 +26,32 @@ struct NodeEndpoints {
         case (1, _):
             if isRemoval {
                 try await service.remove(name, afterStop: query.boolean("after_stop") ?? false)
-                return try accepted("remove", name)
+                return try acceptedResponse("remove", name)
             }
-            try request.allow(.get, .head, .delete)
+            try request.requireMethod(.get, .head, .delete)
             return try JSON.response(await service.readWithoutBlocking { try await $0.node(name) })
         case (2, "dispensable"):
-            try request.allow(.get, .head)
+            try request.requireMethod(.get, .head)
             return try JSON.response(DispensableDocument(obstacle: await service.obstacle(toWiping: name)))
         case (2, "drain"):
-            try request.allow(.post)
+            try request.requireMethod(.post)
             if try query.boolean("plan") ?? false { return try JSON.response(await service.drainPlan(name)) }
             try await service.drain(name)
-            return try accepted("drain", name)
+            return try acceptedResponse("drain", name)
         case (2, "undrain"):
-            try request.allow(.post)
+            try request.requireMethod(.post)
             try await service.undrain(name)
-            return try accepted("undrain", name)
+            return try acceptedResponse("undrain", name)
         case (2, "compact"):
-            try request.allow(.post)
+            try request.requireMethod(.post)
             let isNew = try await service.compact(name)
             request.audit?.isRepetition = !isNew
-            return try accepted("compact", name)
+            return try acceptedResponse("compact", name)
         case (2, "hand-over"):
-            try request.allow(.post)
+            try request.requireMethod(.post)
             let isNew: Bool = try await service.transferLeadership(from: name)
             request.audit?.isRepetition = !isNew
-            return try accepted("hand-over", name)
+            return try acceptedResponse("hand-over", name)
         default:
             throw Problem.notFound(path: request.path)
         }
@@ -59,17 +59,17 @@ struct NodeEndpoints {
 
     /// Returns a 202 response. At this point the controller has only stored the request; the replica moves follow
     /// later.
-    private func accepted(_ operation: String, _ name: String) throws -> Response {
+    private func acceptedResponse(_ operation: String, _ name: String) throws -> Response {
         try JSON.response(AcceptedDocument(node: name, accepted: operation), status: .accepted)
     }
 
-    func heartbeat(_ request: RequestContext) async throws -> Response {
-        try request.allow(.post)
-        _ = try QueryParameters(request.query, known: [])
+    func respondToHeartbeat(_ request: RequestContext) async throws -> Response {
+        try request.requireMethod(.post)
+        _ = try QueryParameters(request.query, allowed: [])
         let body = try await request.body.collect(upTo: Self.maximumHeartbeatLength)
         var heartbeat: Heartbeat
         do {
-            heartbeat = try JSON.decode(Heartbeat.self, from: body).checked()
+            heartbeat = try JSON.decode(Heartbeat.self, from: body).validated()
         } catch let error as RangeError {
             throw Problem.badRequest("malformed_heartbeat", error.description)
         } catch {

@@ -9,28 +9,29 @@ final class SlowNodes: Sendable {
     /// How long a slow node is avoided. By then, the controller has noticed the missing heartbeats of a hung node.
     private static let penaltyDuration = TimeAmount.seconds(3)
 
-    private let until = Mutex<[String: NIODeadline]>([:])
+    /// For each slow node, by name, the time until which it is avoided.
+    private let avoidedUntil = Mutex<[String: NIODeadline]>([:])
 
     func add(_ node: NodeEndpoint) {
-        until.locked { until in
+        avoidedUntil.locked { avoidedUntil in
             let now = NIODeadline.now()
-            until = until.filter { $0.value > now }
-            until[node.name] = now + SlowNodes.penaltyDuration
+            avoidedUntil = avoidedUntil.filter { $0.value > now }
+            avoidedUntil[node.name] = now + SlowNodes.penaltyDuration
         }
     }
 
     func remove(_ node: NodeEndpoint) {
-        until.locked { if !$0.isEmpty { $0[node.name] = nil } }
+        avoidedUntil.locked { if !$0.isEmpty { $0[node.name] = nil } }
     }
 
-    /// Returns the nodes in order of preference. Nodes that have not been slow recently, and do not have `isDoubtful`
+    /// Returns the nodes in order of preference. Nodes that have not been slow recently, and do not have `isUnreliable`
     /// set, come first.
     func sorted(_ nodes: [NodeEndpoint]) -> [NodeEndpoint] {
-        let slow = until.locked { until in
+        let slow = avoidedUntil.locked { avoidedUntil in
             let now = NIODeadline.now()
-            return Set(until.filter { $0.value > now }.keys)
+            return Set(avoidedUntil.filter { $0.value > now }.keys)
         }
-        func rank(_ node: NodeEndpoint) -> Int { (node.isDoubtful ? 2 : 0) + (slow.contains(node.name) ? 1 : 0) }
-        return (0...3).flatMap { wanted in nodes.filter { rank($0) == wanted } }
+        func rank(_ node: NodeEndpoint) -> Int { (node.isUnreliable ? 2 : 0) + (slow.contains(node.name) ? 1 : 0) }
+        return (0...3).flatMap { level in nodes.filter { rank($0) == level } }
     }
 }

@@ -7,37 +7,37 @@ internal import NIOCore
 enum StreamRelay {
     private static let pollInterval = Duration.milliseconds(250)
 
-    /// Copies `body` to `writer` until the body ends or `isOver` returns `true`. Only one part of the body is buffered
-    /// at a time, so a slow client costs no memory.
+    /// Copies `body` to `writer` until the body ends or `shouldStop` returns `true`. Only one part of the body is
+    /// buffered at a time, so a slow client costs no memory.
     static func copy(
         _ body: HTTPClientResponse.Body, to writer: inout any ResponseBodyWriter,
-        until isOver: @escaping @Sendable () async -> Bool
+        until shouldStop: @escaping @Sendable () async -> Bool
     ) async throws {
-        let (parts, received) = AsyncThrowingStream<ByteBuffer, any Error>.makeStream()
-        let (receipts, written) = AsyncStream<Void>.makeStream()
-        let reading = Task {
+        let (parts, partsContinuation) = AsyncThrowingStream<ByteBuffer, any Error>.makeStream()
+        let (writeAcks, writeAcksContinuation) = AsyncStream<Void>.makeStream()
+        let readTask = Task {
             do {
-                var receipts = receipts.makeAsyncIterator()
+                var writeAcks = writeAcks.makeAsyncIterator()
                 for try await part in body {
-                    received.yield(part)
-                    guard await receipts.next() != nil else { break }
+                    partsContinuation.yield(part)
+                    guard await writeAcks.next() != nil else { break }
                 }
-                received.finish()
+                partsContinuation.finish()
             } catch {
-                received.finish(throwing: error)
+                partsContinuation.finish(throwing: error)
             }
         }
-        let watching = Task {
-            while await !isOver() { try await Task.sleep(for: pollInterval) }
-            received.finish()
+        let pollTask = Task {
+            while await !shouldStop() { try await Task.sleep(for: pollInterval) }
+            partsContinuation.finish()
         }
         defer {
-            reading.cancel()
-            watching.cancel()
+            readTask.cancel()
+            pollTask.cancel()
         }
         for try await part in parts {
             try await writer.write(part)
-            written.yield()
+            writeAcksContinuation.yield()
         }
     }
 }

@@ -9,48 +9,54 @@ extension Assignment {
     /// Moves no more replicas than necessary. Members that may not keep their replicas are not replaced here;
     /// `repaired` does that. Choosing a move examines only the partitions of the nodes involved.
     public static func balanced(_ current: [[NodeID]], nodes: [PlacementNode], replicas: Int) -> [[NodeID]] {
-        var balance = Balance(current, roster: Roster(nodes), replicas: replicas)
-        balance.spreadOverZones()
-        balance.balanceReplicas()
-        balance.balanceLeaders()
-        return balance.sets
+        var rebalancer = Rebalancer(current, indexedNodes: IndexedNodes(nodes), replicas: replicas)
+        rebalancer.spreadOverZones()
+        rebalancer.balanceReplicas()
+        rebalancer.balanceLeaders()
+        return rebalancer.memberSets
     }
 }
 
-/// Rebalances an assignment step by step. Nodes are identified by their index in `roster`.
-private struct Balance {
-    private(set) var sets: [[NodeID]]
-    private let roster: Roster
+/// Rebalances an assignment step by step. Nodes are identified by their index in `indexedNodes`.
+private struct Rebalancer {
+    private(set) var memberSets: [[NodeID]]
+    private let indexedNodes: IndexedNodes
     /// For each zone level, the number of zones that a partition can occupy.
-    private let wantedZones: [Int]
-    private var load: [Int]
-    private var leads: [Int]
-    /// The member sets of `sets` as indexes in `roster`, without the nodes that no longer exist.
-    private var positions: [[Int]]
+    private let targetZoneCounts: [Int]
+    /// For each node, the number of its replicas.
+    private var replicaCounts: [Int]
+    /// For each node, the number of partitions whose preferred leader it is.
+    private var leaderCounts: [Int]
+    /// The member sets of `memberSets` as indexes in `indexedNodes`, without the nodes that no longer exist.
+    private var memberIndexes: [[Int]]
     /// For each node, the partitions that it leads, in ascending order.
-    private var led: [[Int]]
-    private var followed: [[Int]]
+    private var ledPartitions: [[Int]]
+    /// For each node, the partitions in which it is a follower, in ascending order.
+    private var followedPartitions: [[Int]]
     /// `isBlocked[a][b]` is true if node `a` is known to have no replica that node `b` may take.
     private var isBlocked: [[Bool]]
 
-    init(_ sets: [[NodeID]], roster: Roster, replicas: Int) {
-        self.sets = sets
-        self.roster = roster
-        let usable = roster.nodes.indices.filter { roster.nodes[$0].accepts || roster.nodes[$0].keeps }
-        wantedZones = roster.zones.counts(usable).map { min(replicas, $0) }
-        load = Array(repeating: 0, count: roster.nodes.count)
-        leads = load
-        positions = sets.map { $0.compactMap(roster.position) }
-        led = Array(repeating: [], count: roster.nodes.count)
-        followed = led
-        isBlocked = Array(repeating: Array(repeating: false, count: roster.nodes.count), count: roster.nodes.count)
-        for partition in sets.indices {
-            for node in positions[partition] { count(partition, on: node, by: 1) }
+    init(_ memberSets: [[NodeID]], indexedNodes: IndexedNodes, replicas: Int) {
+        self.memberSets = memberSets
+        self.indexedNodes = indexedNodes
+        let usable = indexedNodes.nodes.indices.filter {
+            indexedNodes.nodes[$0].acceptsReplicas || indexedNodes.nodes[$0].keepsReplicas
+        }
+        targetZoneCounts = indexedNodes.zones.zoneCounts(usable).map { min(replicas, $0) }
+        replicaCounts = Array(repeating: 0, count: indexedNodes.nodes.count)
+        leaderCounts = replicaCounts
+        memberIndexes = memberSets.map { $0.compactMap(indexedNodes.index) }
+        ledPartitions = Array(repeating: [], count: indexedNodes.nodes.count)
+        followedPartitions = ledPartitions
+        isBlocked = Array(
+            repeating: Array(repeating: false, count: indexedNodes.nodes.count), count: indexedNodes.nodes.count)
+        for partition in memberSets.indices {
+            for node in memberIndexes[partition] { adjustCounts(partition, on: node, by: 1) }
         }
     }
 
     /// Adds a replica to the counts and indexes if `change` is 1, or removes it if `change` is -1.
-    private mutating func count(_ partition: Int, on node: Int, by change: Int) {
+    private mutating func adjustCounts(_ partition: Int, on node: Int, by change: Int) {
         func update(_ list: inout [Int]) {
             var (low, high) = (0, list.count)
             while low < high {
@@ -59,25 +65,27 @@ private struct Balance {
             }
             if change > 0 { list.insert(partition, at: low) } else { list.remove(at: low) }
         }
-        load[node] += change
-        guard sets[partition].first == roster.nodes[node].id else { return update(&followed[node]) }
-        leads[node] += change
-        update(&led[node])
+        replicaCounts[node] += change
+        guard memberSets[partition].first == indexedNodes.nodes[node].id else {
+            return update(&followedPartitions[node])
+        }
+        leaderCounts[node] += change
+        update(&ledPartitions[node])
     }
 
-    private mutating func change(_ partition: Int, _ body: (inout [NodeID]) -> Void) {
-        for node in positions[partition] { count(partition, on: node, by: -1) }
-        body(&sets[partition])
-        positions[partition] = sets[partition].compactMap(roster.position)
-        for node in positions[partition] { count(partition, on: node, by: 1) }
+    private mutating func updateMembers(_ partition: Int, _ body: (inout [NodeID]) -> Void) {
+        for node in memberIndexes[partition] { adjustCounts(partition, on: node, by: -1) }
+        body(&memberSets[partition])
+        memberIndexes[partition] = memberSets[partition].compactMap(indexedNodes.index)
+        for node in memberIndexes[partition] { adjustCounts(partition, on: node, by: 1) }
     }
 
     private mutating func replace(_ old: Int, by new: Int, in partition: Int) {
-        guard let slot = sets[partition].firstIndex(of: roster.nodes[old].id) else { return }
-        let id = roster.nodes[new].id
-        change(partition) { $0[slot] = id }
-        for member in positions[partition] {
-            for other in roster.nodes.indices where isBlocked[member][other] {
+        guard let slot = memberSets[partition].firstIndex(of: indexedNodes.nodes[old].id) else { return }
+        let id = indexedNodes.nodes[new].id
+        updateMembers(partition) { $0[slot] = id }
+        for member in memberIndexes[partition] {
+            for other in indexedNodes.nodes.indices where isBlocked[member][other] {
                 if mayMove(partition, from: member, to: other) { isBlocked[member][other] = false }
             }
         }
@@ -85,49 +93,57 @@ private struct Balance {
 
     /// Whether the partition's replica can move from node `old` to node `new` without reducing its spread over zones.
     private func mayMove(_ partition: Int, from old: Int, to new: Int) -> Bool {
-        let members = positions[partition]
-        return !members.contains(new) && !roster.isExcluded(new, by: members, without: old)
-            && roster.zones.overlap(of: new, with: members, without: old)
-                <= roster.zones.overlap(of: old, with: members, without: old)
+        let members = memberIndexes[partition]
+        return !members.contains(new) && !indexedNodes.isExcluded(new, by: members, without: old)
+            && indexedNodes.zones.overlap(of: new, with: members, without: old)
+                <= indexedNodes.zones.overlap(of: old, with: members, without: old)
     }
 
     mutating func spreadOverZones() {
-        for partition in sets.indices where isCrowded(positions[partition]) {
-            while let (old, new) = betterZone(for: partition) { replace(old, by: new, in: partition) }
+        for partition in memberSets.indices where usesTooFewZones(memberIndexes[partition]) {
+            while let (old, new) = moveToBetterZone(for: partition) { replace(old, by: new, in: partition) }
         }
     }
 
-    private func isCrowded(_ members: [Int]) -> Bool {
-        members.contains { roster.zones.overlap(of: $0, with: members, without: $0) > 0 }
-            && zip(roster.zones.counts(members), wantedZones).contains { $0 < min($1, members.count) }
+    private func usesTooFewZones(_ members: [Int]) -> Bool {
+        members.contains { indexedNodes.zones.overlap(of: $0, with: members, without: $0) > 0 }
+            && zip(indexedNodes.zones.zoneCounts(members), targetZoneCounts).contains { $0 < min($1, members.count) }
     }
 
-    private func betterZone(for partition: Int) -> (old: Int, new: Int)? {
-        let members = positions[partition]
+    /// Finds a replica move that spreads the partition over more zones; `nil` if there is none.
+    private func moveToBetterZone(for partition: Int) -> (old: Int, new: Int)? {
+        let members = memberIndexes[partition]
         // Replace the most loaded member that shares a zone with another member, preferably a follower.
-        let crowded = roster.zones.mostCrowded(members.filter { roster.nodes[$0].keeps }, among: members)
-        let leader = sets[partition].first.flatMap(roster.position)
+        let crowded = indexedNodes.zones.mostCrowded(
+            members.filter { indexedNodes.nodes[$0].keepsReplicas }, among: members)
+        let leader = memberSets[partition].first.flatMap(indexedNodes.index)
         let followers = crowded.nodes.filter { $0 != leader }
-        let old = roster.ascending(followers.isEmpty ? crowded.nodes : followers) { -load[$0] }.first
-        guard let old, let new = roster.bestAddition(to: members, load: load), new.overlap < crowded.overlap else {
+        let old = indexedNodes.sortedByLoad(followers.isEmpty ? crowded.nodes : followers) { -replicaCounts[$0] }.first
+        guard let old, let new = indexedNodes.bestAddition(to: members, load: replicaCounts),
+            new.overlap < crowded.overlap
+        else {
             return nil
         }
         return (old, new.node)
     }
 
     mutating func balanceReplicas() {
-        while let (partition, old, new) = nextReplica() { replace(old, by: new, in: partition) }
+        while let (partition, old, new) = nextReplicaMove() { replace(old, by: new, in: partition) }
     }
 
     /// Finds a replica that can move from the most loaded node to the least loaded node. If zones forbid every such
     /// move, or the least loaded node already has all those partitions, the next pair of nodes is tried.
-    private mutating func nextReplica() -> (partition: Int, old: Int, new: Int)? {
-        let nodes = roster.nodes
-        let donors = roster.ascending(nodes.indices.filter { nodes[$0].keeps }) { 1 - 2 * load[$0] }
-        let receivers = roster.ascending(nodes.indices.filter { nodes[$0].accepts }) { 1 + 2 * load[$0] }
+    private mutating func nextReplicaMove() -> (partition: Int, old: Int, new: Int)? {
+        let nodes = indexedNodes.nodes
+        let donors = indexedNodes.sortedByLoad(nodes.indices.filter { nodes[$0].keepsReplicas }) {
+            1 - 2 * replicaCounts[$0]
+        }
+        let receivers = indexedNodes.sortedByLoad(nodes.indices.filter { nodes[$0].acceptsReplicas }) {
+            1 + 2 * replicaCounts[$0]
+        }
         for old in donors {
             for new in receivers where !isBlocked[old][new] {
-                guard roster.improvesBalance(load, from: old, to: new) else { break }
+                guard indexedNodes.improvesBalance(replicaCounts, from: old, to: new) else { break }
                 if let partition = partitionToMove(from: old, to: new) { return (partition, old, new) }
                 isBlocked[old][new] = true
             }
@@ -138,8 +154,10 @@ private struct Balance {
     private func partitionToMove(from old: Int, to new: Int) -> Int? {
         // Prefer a partition that `old` leads if the move also balances the preferred leaders. Otherwise prefer a
         // partition in which `old` is a follower.
-        let prefersLeader = roster.improvesBalance(leads, from: old, to: new)
-        let (first, second) = prefersLeader ? (led[old], followed[old]) : (followed[old], led[old])
+        let prefersLeader = indexedNodes.improvesBalance(leaderCounts, from: old, to: new)
+        let (first, second) =
+            prefersLeader
+            ? (ledPartitions[old], followedPartitions[old]) : (followedPartitions[old], ledPartitions[old])
         return first.first { mayMove($0, from: old, to: new) } ?? second.first { mayMove($0, from: old, to: new) }
     }
 
@@ -148,19 +166,25 @@ private struct Balance {
             // Each node on the path transfers one partition's leadership to the next node, so only the counts of the
             // two ends change.
             for (_, partition, to) in path {
-                let id = roster.nodes[to].id
-                guard let slot = sets[partition].firstIndex(of: id) else { continue }
-                change(partition) { $0.swapAt(0, slot) }
+                let id = indexedNodes.nodes[to].id
+                guard let slot = memberSets[partition].firstIndex(of: id) else { continue }
+                updateMembers(partition) { $0.swapAt(0, slot) }
             }
         }
     }
 
+    /// The transfer of one partition's leadership from one node to another.
     private typealias Hop = (from: Int, partition: Int, to: Int)
 
+    /// Finds a chain of leadership transfers that improves the balance of leaders; `nil` if there is none.
     private func nextLeaderPath() -> [Hop]? {
-        let keepers = roster.nodes.indices.filter { roster.nodes[$0].keeps && load[$0] > 0 }
-        for from in roster.ascending(keepers, by: { 1 - 2 * leads[$0] }) {
-            guard keepers.contains(where: { roster.improvesBalance(leads, from: from, to: $0) }) else { return nil }
+        let keepers = indexedNodes.nodes.indices.filter {
+            indexedNodes.nodes[$0].keepsReplicas && replicaCounts[$0] > 0
+        }
+        for from in indexedNodes.sortedByLoad(keepers, by: { 1 - 2 * leaderCounts[$0] }) {
+            guard keepers.contains(where: { indexedNodes.improvesBalance(leaderCounts, from: from, to: $0) }) else {
+                return nil
+            }
             if let path = shortestPath(from: from) { return path }
         }
         return nil
@@ -170,17 +194,17 @@ private struct Balance {
     /// compared with `start`. The search is breadth-first, and an edge goes from a partition's leader to each of its
     /// other members.
     private func shortestPath(from start: Int) -> [Hop]? {
-        var hopTo: [Hop?] = Array(repeating: nil, count: roster.nodes.count)
+        var hopTo: [Hop?] = Array(repeating: nil, count: indexedNodes.nodes.count)
         var queue = [start]
         var head = 0
         while head < queue.count {
             let from = queue[head]
             head += 1
-            for partition in led[from] {
-                for to in positions[partition].dropFirst() {
-                    guard to != start, hopTo[to] == nil, roster.nodes[to].keeps else { continue }
+            for partition in ledPartitions[from] {
+                for to in memberIndexes[partition].dropFirst() {
+                    guard to != start, hopTo[to] == nil, indexedNodes.nodes[to].keepsReplicas else { continue }
                     hopTo[to] = (from, partition, to)
-                    if roster.improvesBalance(leads, from: start, to: to) {
+                    if indexedNodes.improvesBalance(leaderCounts, from: start, to: to) {
                         return path(to: to, from: start, hops: hopTo)
                     }
                     queue.append(to)

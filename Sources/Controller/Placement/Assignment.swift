@@ -10,23 +10,23 @@ public enum Assignment {
     /// With fewer nodes than `replicas`, the member sets are smaller. O(partitions + nodes^2), plus the cost of
     /// `balanced` if there are zones or weights.
     public static func initial(nodes: [PlacementNode], partitions: Int, replicas: Int) -> [[NodeID]] {
-        let roster = Roster(nodes)
+        let indexedNodes = IndexedNodes(nodes)
         guard !nodes.isEmpty else { return Array(repeating: [], count: partitions) }
         let sets = (0..<min(partitions, nodes.count)).map { first in
             var chosen: [Int] = []
-            var rest = (0..<nodes.count).map { (first + $0) % nodes.count }
+            var candidates = (0..<nodes.count).map { (first + $0) % nodes.count }
             while chosen.count < replicas {
-                rest.removeAll { roster.isExcluded($0, by: chosen) }
-                let overlaps = rest.map { roster.zones.overlap(of: $0, with: chosen) }
+                candidates.removeAll { indexedNodes.isExcluded($0, by: chosen) }
+                let overlaps = candidates.map { indexedNodes.zones.overlap(of: $0, with: chosen) }
                 guard let best = overlaps.indices.min(by: { overlaps[$0] < overlaps[$1] }) else { break }
-                chosen.append(rest.remove(at: best))
+                chosen.append(candidates.remove(at: best))
             }
             return chosen.map { nodes[$0].id }
         }
         let ring = (0..<partitions).map { sets[$0 % nodes.count] }
         // Skipping nodes puts more load on their neighbours, and weights require different counts. Rebalance now, while
         // there is no data to move.
-        return roster.isUniform ? ring : balanced(ring, nodes: nodes, replicas: replicas)
+        return indexedNodes.isUniform ? ring : balanced(ring, nodes: nodes, replicas: replicas)
     }
 
     /// Replaces members that may not keep their replicas, fills sets that are too small, and shrinks sets that are too
@@ -46,71 +46,98 @@ public enum Assignment {
     {
         var space: SpaceBudget = space
         var shortage = SpaceShortage()
-        let roster = Roster(nodes)
+        let indexedNodes = IndexedNodes(nodes)
         let isolation = ZoneIsolation(nodes)
         var result = current
-        var load = [Int](repeating: 0, count: nodes.count)
-        var leads = load
+        var replicaCounts = [Int](repeating: 0, count: nodes.count)
+        var leaderCounts = replicaCounts
         for members in current {
-            for node in members where roster.keeps(node) { roster.position(of: node).map { load[$0] += 1 } }
-            if let first = members.first, roster.keeps(first) { roster.position(of: first).map { leads[$0] += 1 } }
+            for node in members where indexedNodes.keepsReplicas(node) {
+                indexedNodes.index(of: node).map { replicaCounts[$0] += 1 }
+            }
+            if let first = members.first, indexedNodes.keepsReplicas(first) {
+                indexedNodes.index(of: first).map { leaderCounts[$0] += 1 }
+            }
         }
         for (partition, members) in current.enumerated() {
-            var kept = members.filter(roster.keeps)
-            while kept.count > replicas, let surplus = surplus(of: kept, roster: roster, load: load) {
+            var kept = members.filter(indexedNodes.keepsReplicas)
+            while kept.count > replicas,
+                let surplus = surplusMember(of: kept, indexedNodes: indexedNodes, replicaCounts: replicaCounts)
+            {
                 kept.removeAll { $0 == surplus }
-                roster.position(of: surplus).map { load[$0] -= 1 }
+                indexedNodes.index(of: surplus).map { replicaCounts[$0] -= 1 }
             }
             guard kept.count < members.count || members.count < replicas else { continue }
-            if let first = members.first, !roster.keeps(first), !kept.isEmpty {
-                promoteLeastLeading(&kept, roster: roster, leads: &leads)
+            if let first = members.first, !indexedNodes.keepsReplicas(first), !kept.isEmpty {
+                promoteLeastLoadedMember(&kept, indexedNodes: indexedNodes, leaderCounts: &leaderCounts)
             }
-            let unfit: [NodeID] = members + nodes.map(\.id).filter { !space.fits(partition, on: $0) }
-            while kept.count < replicas, let position = substitute(besides: unfit, kept, roster: roster, load: load) {
-                kept.append(nodes[position].id)
-                load[position] += 1
+            let ineligible: [NodeID] = members + nodes.map(\.id).filter { !space.fits(partition, on: $0) }
+            while kept.count < replicas,
+                let nodeIndex = substitute(
+                    excluding: ineligible, kept, indexedNodes: indexedNodes, replicaCounts: replicaCounts)
+            {
+                kept.append(nodes[nodeIndex].id)
+                replicaCounts[nodeIndex] += 1
             }
-            if kept.count < replicas, let position = substitute(besides: members, kept, roster: roster, load: load) {
+            if kept.count < replicas,
+                let nodeIndex = substitute(
+                    excluding: members, kept, indexedNodes: indexedNodes, replicaCounts: replicaCounts)
+            {
                 shortage.partitions.insert(partition)
-                shortage.nodes.insert(nodes[position].id)
+                shortage.nodes.insert(nodes[nodeIndex].id)
                 // Undo partial growth: neither the old nor the new policy's quorums suit a set that has grown only
                 // halfway.
-                while kept.count > members.count { roster.position(of: kept.removeLast()).map { load[$0] -= 1 } }
+                while kept.count > members.count {
+                    indexedNodes.index(of: kept.removeLast()).map { replicaCounts[$0] -= 1 }
+                }
             }
             space.charge(partition, to: kept.filter { !members.contains($0) })
             // If there are too few substitutes, departing members stay in the set, live members first.
             let leaving = members.filter { !kept.contains($0) }
-            let inOrder = leaving.filter(roster.isLive) + leaving.filter { !roster.isLive($0) }
-            result[partition] = isolation.fill(kept, to: min(members.count, replicas), from: inOrder, like: [members])
+            let fallbacks = leaving.filter(indexedNodes.isLive) + leaving.filter { !indexedNodes.isLive($0) }
+            result[partition] = isolation.fill(
+                kept, to: min(members.count, replicas), from: fallbacks, existingSets: [members])
         }
         return (result, shortage)
     }
 
-    private static func promoteLeastLeading(_ members: inout [NodeID], roster: Roster, leads: inout [Int]) {
+    /// Makes the member that leads the fewest partitions for its weight the preferred leader.
+    private static func promoteLeastLoadedMember(
+        _ members: inout [NodeID], indexedNodes: IndexedNodes, leaderCounts: inout [Int]
+    ) {
         let order = members.indices.compactMap { index in
-            roster.position(of: members[index]).map { (index: index, position: $0) }
+            indexedNodes.index(of: members[index]).map { (index: index, position: $0) }
         }
         let least = order.min { left, right in
-            let (lefts, rights) = (2 * leads[left.position] + 1, 2 * leads[right.position] + 1)
-            if roster.isLess(lefts, of: left.position, than: rights, of: right.position) { return true }
-            if roster.isLess(rights, of: right.position, than: lefts, of: left.position) { return false }
+            let (leftLoad, rightLoad) = (2 * leaderCounts[left.position] + 1, 2 * leaderCounts[right.position] + 1)
+            if indexedNodes.isLighterLoad(leftLoad, of: left.position, than: rightLoad, of: right.position) {
+                return true
+            }
+            if indexedNodes.isLighterLoad(rightLoad, of: right.position, than: leftLoad, of: left.position) {
+                return false
+            }
             return left.index < right.index
         }
         guard let best = least else { return }
         members.insert(members.remove(at: best.index), at: 0)
-        leads[best.position] += 1
+        leaderCounts[best.position] += 1
     }
 
     /// The member to drop from a set that is too large: a follower on the most loaded node, if possible one that shares
     /// a zone with another member.
-    private static func surplus(of members: [NodeID], roster: Roster, load: [Int]) -> NodeID? {
-        let followers = members.dropFirst().compactMap(roster.position)
-        let spare = roster.zones.mostCrowded(followers, among: members.compactMap(roster.position)).nodes
-        return roster.ascending(spare) { -load[$0] }.first.map { roster.nodes[$0].id }
+    private static func surplusMember(of members: [NodeID], indexedNodes: IndexedNodes, replicaCounts: [Int]) -> NodeID?
+    {
+        let followers = members.dropFirst().compactMap(indexedNodes.index)
+        let candidates = indexedNodes.zones.mostCrowded(followers, among: members.compactMap(indexedNodes.index)).nodes
+        return indexedNodes.sortedByLoad(candidates) { -replicaCounts[$0] }.first.map { indexedNodes.nodes[$0].id }
     }
 
-    private static func substitute(besides excluded: [NodeID], _ kept: [NodeID], roster: Roster, load: [Int]) -> Int? {
-        roster.bestAddition(
-            to: kept.compactMap(roster.position), load: load, excluding: excluded.compactMap(roster.position))?.node
+    /// Returns the index in `indexedNodes` of the best node to add to the members `kept`; `nil` if no node qualifies.
+    private static func substitute(
+        excluding excluded: [NodeID], _ kept: [NodeID], indexedNodes: IndexedNodes, replicaCounts: [Int]
+    ) -> Int? {
+        indexedNodes.bestAddition(
+            to: kept.compactMap(indexedNodes.index), load: replicaCounts,
+            excluding: excluded.compactMap(indexedNodes.index))?.node
     }
 }

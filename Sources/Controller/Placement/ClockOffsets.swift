@@ -10,12 +10,12 @@ public struct ClockOffsets: Sendable {
     private static let windowMilliseconds = 2_000
 
     private struct Entry {
-        var highest: Int
-        var before: Int?
-        var since: Int
+        var highestOffset: Int
+        var previousHighestOffset: Int?
+        var windowStartedAt: Int
     }
 
-    /// A clock that differs too much from the other clocks. If `isCertain` is `false`, either this clock or the
+    /// A clock that differs too much from the other clocks. If `hasMajority` is `false`, either this clock or the
     /// controller's clock may be the wrong one.
     public struct Deviation: Hashable, Sendable {
         /// The node, or `nil` for the controller.
@@ -24,7 +24,7 @@ public struct ClockOffsets: Sendable {
         /// the controller's clock if no majority agrees.
         public var milliseconds: Int
         /// Whether a majority of the clocks agree. Otherwise it is unknown which clock is correct.
-        public var isCertain: Bool
+        public var hasMajority: Bool
     }
 
     private var entries: [NodeID: Entry] = [:]
@@ -33,17 +33,17 @@ public struct ClockOffsets: Sendable {
 
     /// Records the offset that was measured from one heartbeat.
     /// - Parameters:
-    ///   - ahead: the node's clock minus the controller's clock, in milliseconds.
+    ///   - offset: the node's clock minus the controller's clock, in milliseconds.
     ///   - now: the time of a monotonic clock, in milliseconds.
-    public mutating func note(_ node: NodeID, ahead: Int, now: Int) {
-        guard var entry = entries[node], now - entry.since < 2 * Self.windowMilliseconds else {
-            entries[node] = Entry(highest: ahead, since: now)
+    public mutating func record(_ node: NodeID, offset: Int, now: Int) {
+        guard var entry = entries[node], now - entry.windowStartedAt < 2 * Self.windowMilliseconds else {
+            entries[node] = Entry(highestOffset: offset, windowStartedAt: now)
             return
         }
-        if now - entry.since >= Self.windowMilliseconds {
-            entry = Entry(highest: ahead, before: entry.highest, since: now)
+        if now - entry.windowStartedAt >= Self.windowMilliseconds {
+            entry = Entry(highestOffset: offset, previousHighestOffset: entry.highestOffset, windowStartedAt: now)
         }
-        entry.highest = max(entry.highest, ahead)
+        entry.highestOffset = max(entry.highestOffset, offset)
         entries[node] = entry
     }
 
@@ -52,16 +52,18 @@ public struct ClockOffsets: Sendable {
     /// Returns the clocks that differ from the majority by more than `toleranceMilliseconds`, among `nodes` and the
     /// controller. They are in the order of `nodes`, with the controller last. O(nodes log nodes).
     public func deviations(of nodes: [NodeID], toleranceMilliseconds: Int) -> [Deviation] {
-        let ahead = nodes.compactMap { node in
-            entries[node].map { (node: node, milliseconds: max($0.highest, $0.before ?? $0.highest)) }
+        let offsets = nodes.compactMap { node in
+            entries[node].map {
+                (node: node, milliseconds: max($0.highestOffset, $0.previousHighestOffset ?? $0.highestOffset))
+            }
         }
-        let all = (ahead.map(\.milliseconds) + [0]).sorted()
-        let middle = all[all.count / 2]
-        let isCertain = 2 * all.count { abs($0 - middle) <= toleranceMilliseconds } > all.count
-        let reference = isCertain ? middle : 0
-        return (ahead.map { (Optional($0.node), $0.milliseconds) } + [(nil, 0)]).compactMap { node, milliseconds in
+        let sortedOffsets = (offsets.map(\.milliseconds) + [0]).sorted()
+        let median = sortedOffsets[sortedOffsets.count / 2]
+        let hasMajority = 2 * sortedOffsets.count { abs($0 - median) <= toleranceMilliseconds } > sortedOffsets.count
+        let reference = hasMajority ? median : 0
+        return (offsets.map { (Optional($0.node), $0.milliseconds) } + [(nil, 0)]).compactMap { node, milliseconds in
             guard abs(milliseconds - reference) > toleranceMilliseconds else { return nil }
-            return Deviation(node: node, milliseconds: milliseconds - reference, isCertain: isCertain)
+            return Deviation(node: node, milliseconds: milliseconds - reference, hasMajority: hasMajority)
         }
     }
 }

@@ -11,17 +11,17 @@ package struct ClusterHealth: Sendable {
         package var isStopping: Bool = false
         /// Whether the node's disk hangs. It then confirms reads, but does not vote for writes.
         package var isStalled: Bool = false
-        package var isFull: Bool = false
+        package var isDiskFull: Bool = false
         /// The partitions whose replica on this node is corrupt.
-        package var quarantined: Set<Int> = []
+        package var quarantinedPartitions: Set<Int> = []
         /// The nodes to which this node has had no link for a while.
-        package var unreachable: Set<NodeID> = []
+        package var unreachablePeers: Set<NodeID> = []
         /// The nodes whose link to this node keeps breaking. The failure tolerance must not rely on such a link.
-        package var unstable: [NodeID] = []
+        package var unstablePeers: [NodeID] = []
         /// The partitions that the node leads, and for which it has finished its sync. With a small read quorum, the
         /// node can remain the leader even though another node, which it cannot reach, has been elected with a higher
         /// ballot.
-        package var leads: Set<Int> = []
+        package var ledPartitions: Set<Int> = []
 
         package init(zone: String = "") { self.zone = zone }
     }
@@ -31,11 +31,11 @@ package struct ClusterHealth: Sendable {
         package var hasQuorum: Bool
         /// Whether reads work. Without a quorum, only a leader that already knows every key can serve them. A new
         /// leader could not determine whether the records that it finds were committed.
-        package var reads: Bool
+        package var servesReads: Bool
         /// Whether values can be stored. Deletes need only `hasQuorum`.
-        package var writes: Bool
+        package var servesWrites: Bool
         /// The number of working replicas that are not known to lack a record.
-        package var copies: Int
+        package var completeReplicaCount: Int
         /// Whether a replica is down, stopping or corrupt.
         package var lacksReplica: Bool
         /// Whether the leader reports that every member has every record; `nil` if there is no report for the current
@@ -45,15 +45,15 @@ package struct ClusterHealth: Sendable {
 
     /// How many more failures a partition survives in the worst case.
     package struct Tolerance: Hashable, Sendable {
-        package var nodes: Int
+        package var nodeFailures: Int
         /// The number of zones that may fail; `nil` unless the nodes are in several zones. Nested zones are counted at
         /// the outermost level that has several zones.
-        package var zones: Int?
+        package var zoneFailures: Int?
     }
 
     /// How much of a partition's data its intact replicas are known to hold. A replica is intact if its node is up and
     /// the replica is not quarantined.
-    package enum Survivors: Comparable, Sendable {
+    package enum SurvivingData: Comparable, Sendable {
         /// The intact replicas form read and write quorums.
         case quorum
         /// The intact replicas have every acknowledged write, but no quorum. The missing replicas may still be serving
@@ -66,7 +66,7 @@ package struct ClusterHealth: Sendable {
     private let partitions: [Membership]
     private let policy: ReplicationPolicy
     private let nodes: [NodeID: Node]
-    private let leaders: [MovePlanner.Leader?]
+    private let leaders: [MovePlanner.LeaderStatus?]
     /// For each zone level that has several zones, outermost first, the zone of each node.
     private let zoneLevels: [[NodeID: String]]
 
@@ -75,7 +75,8 @@ package struct ClusterHealth: Sendable {
     ///   - nodes: the state of each node. A member that is missing from this dictionary no longer exists.
     ///   - leaders: the leader's report for each partition, or an empty array.
     package init(
-        partitions: [Membership], policy: ReplicationPolicy, nodes: [NodeID: Node], leaders: [MovePlanner.Leader?] = []
+        partitions: [Membership], policy: ReplicationPolicy, nodes: [NodeID: Node],
+        leaders: [MovePlanner.LeaderStatus?] = []
     ) {
         self.partitions = partitions
         self.policy = policy
@@ -89,53 +90,55 @@ package struct ClusterHealth: Sendable {
     /// The current health of one partition. O(replicas^2).
     package func partition(_ index: Int) -> Partition {
         let membership: Membership = partitions[index]
-        let everyone: [NodeID] = membership.everyone
-        let leader: MovePlanner.Leader? = leaders.indices.contains(index) ? leaders[index] : nil
-        let working: [NodeID] = everyone.filter { isIntact($0, in: index) && nodes[$0]?.isStopping == false }
+        let allMembers: [NodeID] = membership.everyone
+        let leader: MovePlanner.LeaderStatus? = leaders.indices.contains(index) ? leaders[index] : nil
+        let working: [NodeID] = allMembers.filter { isIntact($0, in: index) && nodes[$0]?.isStopping == false }
         let isCurrent: Bool = leader?.epoch == membership.epoch
         let isSynced: Bool = isCurrent && leader?.isSynced == true
         var result = Partition(
-            hasQuorum: true, reads: true, writes: true,
-            copies: working.count { node in
+            hasQuorum: true, servesReads: true, servesWrites: true,
+            completeReplicaCount: working.count { node in
                 leader?.lagging.contains(node) != true && (isSynced || membership.previous?.contains(node) != false)
-            }, lacksReplica: working.count < everyone.count,
+            }, lacksReplica: working.count < allMembers.count,
             isInSync: isCurrent
                 ? isSynced && leader?.lagging.contains(where: membership.members.contains) == false : nil
         )
-        guard !everyone.allSatisfy(isHealthy) else { return result }
-        func reached(from node: NodeID) -> [NodeID] {
-            nodes[node]?.isUp == true ? everyone.filter { nodes[$0]?.isUp == true && areLinked($0, node) } : []
+        guard !allMembers.allSatisfy(isHealthy) else { return result }
+        func reachableMembers(from node: NodeID) -> [NodeID] {
+            nodes[node]?.isUp == true ? allMembers.filter { nodes[$0]?.isUp == true && areLinked($0, node) } : []
         }
         // A leader that is connected to a read quorum remains the leader, even if another node has better links.
-        let followers: [NodeID] = leader?.node.map(reached) ?? []
+        let followers: [NodeID] = leader?.node.map(reachableMembers) ?? []
         let hasLeader: Bool = membership.isReadQuorum(followers, policy: policy)
-        let quorums: [[NodeID]] = (hasLeader ? [followers] : everyone.map(reached))
+        let quorums: [[NodeID]] = (hasLeader ? [followers] : allMembers.map(reachableMembers))
             .map { $0.filter { nodes[$0]?.isStalled == false } }
             .filter {
                 hasLeader ? membership.isWriteQuorum($0, policy: policy) : membership.canWork(with: $0, policy: policy)
             }
         result.hasQuorum = !quorums.isEmpty
-        result.reads =
+        result.servesReads =
             result.hasQuorum
-            || everyone.contains {
-                nodes[$0]?.leads.contains(index) == true && membership.isReadQuorum(reached(from: $0), policy: policy)
+            || allMembers.contains {
+                nodes[$0]?.ledPartitions.contains(index) == true
+                    && membership.isReadQuorum(reachableMembers(from: $0), policy: policy)
             }
-        result.writes = quorums.contains { voters in
-            membership.isWriteQuorum(voters.filter { nodes[$0]?.isFull == false }, policy: policy)
+        result.servesWrites = quorums.contains { voters in
+            membership.isWriteQuorum(voters.filter { nodes[$0]?.isDiskFull == false }, policy: policy)
         }
         return result
     }
 
     private func isHealthy(_ id: NodeID) -> Bool {
-        nodes[id].map { $0.isUp && !$0.isStalled && !$0.isFull && $0.unreachable.isEmpty } ?? false
+        nodes[id].map { $0.isUp && !$0.isStalled && !$0.isDiskFull && $0.unreachablePeers.isEmpty } ?? false
     }
 
+    /// Whether the node is up, and its replica of the partition is not quarantined.
     func isIntact(_ id: NodeID, in partition: Int) -> Bool {
-        nodes[id].map { $0.isUp && !$0.quarantined.contains(partition) } ?? false
+        nodes[id].map { $0.isUp && !$0.quarantinedPartitions.contains(partition) } ?? false
     }
 
     private func areLinked(_ one: NodeID, _ other: NodeID) -> Bool {
-        nodes[one]?.unreachable.contains(other) != true && nodes[other]?.unreachable.contains(one) != true
+        nodes[one]?.unreachablePeers.contains(other) != true && nodes[other]?.unreachablePeers.contains(one) != true
     }
 
     // MARK: Data
@@ -143,7 +146,7 @@ package struct ClusterHealth: Sendable {
     /// Classifies the intact replicas of a membership. During a move, both member sets are checked, each with its own
     /// quorum sizes. The previous set has the older writes, and the new set shows whether the move has already finished
     /// without the controller's knowledge. A replica that is being rebuilt is only in the new set.
-    package func survivors(of membership: Membership, in index: Int) -> Survivors {
+    package func survivingData(of membership: Membership, in index: Int) -> SurvivingData {
         let intact: [NodeID] = membership.everyone.filter { isIntact($0, in: index) }
         if membership.canWork(with: intact, policy: policy) { return .quorum }
         return membership.intersectsEveryWriteQuorum(intact, policy: policy) ? .complete : .uncertain
@@ -154,15 +157,15 @@ package struct ClusterHealth: Sendable {
     /// How many more failures the partition survives with both reads and writes working. A failure may hit the leader,
     /// and an election needs both quorums. Storing a value also needs a write quorum of disks that are not full.
     package func tolerance(_ index: Int) -> Tolerance {
-        let sets: [Margin] = margins(index).flatMap { [$0, withSpace($0)] }
+        let allMargins: [Margin] = margins(index).flatMap { [$0, excludingFullDisks($0)] }
         return Tolerance(
-            nodes: max(0, sets.map(\.spare).min() ?? 0),
-            zones: zoneLevels.first.map { zones in
-                sets.map { set in
-                    var left: Int = set.spare
-                    return Self.sizes(of: set.voters, in: zones).prefix { zone in
-                        left -= zone.count
-                        return left >= 0
+            nodeFailures: max(0, allMargins.map(\.spareCount).min() ?? 0),
+            zoneFailures: zoneLevels.first.map { zones in
+                allMargins.map { set in
+                    var remainingSpare: Int = set.spareCount
+                    return Self.zoneSizes(of: set.voters, in: zones).prefix { zone in
+                        remainingSpare -= zone.count
+                        return remainingSpare >= 0
                     }.count
                 }.min() ?? 0
             })
@@ -171,10 +174,14 @@ package struct ClusterHealth: Sendable {
     /// The innermost zone whose failure would leave the partition without a quorum, although the failure of a single
     /// node would not.
     package func criticalZone(_ index: Int) -> String? {
-        guard !zoneLevels.isEmpty, case let sets = margins(index), sets.allSatisfy({ $0.spare > 0 }) else { return nil }
+        guard !zoneLevels.isEmpty, case let sets = margins(index), sets.allSatisfy({ $0.spareCount > 0 }) else {
+            return nil
+        }
         for zones in zoneLevels.reversed() {
             for set in sets {
-                if let zone = Self.sizes(of: set.voters, in: zones).first, zone.count > set.spare { return zone.name }
+                if let zone = Self.zoneSizes(of: set.voters, in: zones).first, zone.count > set.spareCount {
+                    return zone.name
+                }
             }
         }
         return nil
@@ -184,15 +191,15 @@ package struct ClusterHealth: Sendable {
     private struct Margin {
         let voters: [NodeID]
         /// The number of voters that must remain.
-        let needed: Int
+        let requiredCount: Int
         let writeQuorum: Int
 
-        var spare: Int { voters.count - needed }
+        var spareCount: Int { voters.count - requiredCount }
     }
 
-    private func withSpace(_ margin: Margin) -> Margin {
+    private func excludingFullDisks(_ margin: Margin) -> Margin {
         Margin(
-            voters: margin.voters.filter { nodes[$0]?.isFull == false }, needed: margin.writeQuorum,
+            voters: margin.voters.filter { nodes[$0]?.isDiskFull == false }, requiredCount: margin.writeQuorum,
             writeQuorum: margin.writeQuorum)
     }
 
@@ -210,20 +217,22 @@ package struct ClusterHealth: Sendable {
                 }
                 // If two nodes have no reliable link, exclude the node that has fewer working links.
                 return !set.contains { other in
-                    guard let peer = nodes[other], peer.isUp, !areLinked(id, other) || node.unstable.contains(other)
+                    guard let peer = nodes[other], peer.isUp,
+                        !areLinked(id, other) || node.unstablePeers.contains(other)
                     else { return false }
-                    return (node.unreachable.count + node.unstable.count, id) > (
-                        peer.unreachable.count + peer.unstable.count, other
+                    return (node.unreachablePeers.count + node.unstablePeers.count, id) > (
+                        peer.unreachablePeers.count + peer.unstablePeers.count, other
                     )
                 }
             }
             let sizes: Quorum = quorum ?? policy.quorum
-            return Margin(voters: voters, needed: sizes.both(of: set.count), writeQuorum: min(sizes.write, set.count))
+            return Margin(
+                voters: voters, requiredCount: sizes.both(of: set.count), writeQuorum: min(sizes.write, set.count))
         }
     }
 
     /// The number of `voters` in each zone, largest first.
-    private static func sizes(of voters: [NodeID], in zones: [NodeID: String]) -> [(name: String, count: Int)] {
+    private static func zoneSizes(of voters: [NodeID], in zones: [NodeID: String]) -> [(name: String, count: Int)] {
         Dictionary(grouping: voters) { zones[$0] ?? "" }.map { (name: $0.key, count: $0.value.count) }
             .sorted { ($1.count, $0.name) < ($0.count, $1.name) }
     }

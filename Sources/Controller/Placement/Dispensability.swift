@@ -11,13 +11,14 @@ package struct Dispensability: Sendable {
         /// Only nodes that sent a heartbeat after the given time, at which the loss was noticed, are counted. If
         /// several machines are restored from backups together, their earlier heartbeats make them look intact, but no
         /// restored machine may rely on another one.
-        case rejoin(doubtedSince: Int)
+        case rejoin(lossNoticedAt: Int)
         /// The node's replicas move away. Enough other nodes must accept replicas.
         case drain
         /// The node stops and keeps its data. The other replicas must form read and write quorums.
         case stop
     }
 
+    /// A reason why the cluster needs the node.
     package enum Obstacle: Hashable, Sendable {
         case moving(partition: Int)
         case tooFewReplicas(partition: Int)
@@ -35,35 +36,36 @@ package struct Dispensability: Sendable {
         package var condition: FailureDetector.Condition
         /// The time of the last heartbeat in monotonic milliseconds; `nil` if there was none since the controller
         /// started.
-        package var lastHeartbeat: Int?
+        package var lastHeartbeatAt: Int?
         package var isDraining = false
         /// Whether the node is up but degraded, for example by a full disk.
         package var isDegraded = false
         /// Whether the node sends heartbeats but cannot vote, for example because its disk hangs.
         package var isUnresponsive = false
+        /// Whether the controller is rejecting heartbeats that use the node's name.
         package var isRejected = false
         /// The node's zone if the `isolate_zones` setting is on; otherwise empty. All nodes of such a zone count as one
         /// node, because the zone may hold only one replica of a partition.
         package var isolatedZone: String = ""
         /// The partitions whose replica on this node is corrupt.
-        package var quarantined: Set<Int> = []
+        package var quarantinedPartitions: Set<Int> = []
 
-        package init(condition: FailureDetector.Condition, lastHeartbeat: Int?) {
+        package init(condition: FailureDetector.Condition, lastHeartbeatAt: Int?) {
             self.condition = condition
-            self.lastHeartbeat = lastHeartbeat
+            self.lastHeartbeatAt = lastHeartbeatAt
         }
     }
 
     private let partitions: [Membership]
     private let policy: ReplicationPolicy
     private let nodes: [NodeID: Node]
-    private let leaders: [MovePlanner.Leader?]
+    private let leaders: [MovePlanner.LeaderStatus?]
 
     /// - Parameters:
     ///   - policy: supplies the quorum sizes for memberships that specify none.
     ///   - leaders: the leader's report for each partition.
     package init(
-        partitions: [Membership], policy: ReplicationPolicy, nodes: [NodeID: Node], leaders: [MovePlanner.Leader?]
+        partitions: [Membership], policy: ReplicationPolicy, nodes: [NodeID: Node], leaders: [MovePlanner.LeaderStatus?]
     ) {
         self.partitions = partitions
         self.policy = policy
@@ -73,32 +75,34 @@ package struct Dispensability: Sendable {
 
     /// Returns the reason why the cluster needs the node; `nil` if the cluster can work without it. O(partitions).
     package func obstacle(to purpose: Purpose, _ node: NodeID) -> Obstacle? {
-        let held = partitions.indices.filter { partitions[$0].contains(node) }
+        let heldPartitions = partitions.indices.filter { partitions[$0].contains(node) }
         switch purpose {
         case .wipe:
-            return held.lazy.compactMap { obstacle(toWiping: node, in: $0) }.first
+            return heldPartitions.lazy.compactMap { obstacle(toWiping: node, in: $0) }.first
         case .rejoin(let since):
-            return held.first { partition in
-                let witnesses = peers(of: node, in: partition) { !$0.isRejected && ($0.lastHeartbeat ?? since) > since }
+            return heldPartitions.first { partition in
+                let witnesses = peers(of: node, in: partition) {
+                    !$0.isRejected && ($0.lastHeartbeatAt ?? since) > since
+                }
                 return !partitions[partition].isReadQuorum(witnesses, policy: policy)
             }.map { .noReadQuorum(partition: $0) }
         case .drain:
             let receivers = nodes.filter { id, other in
                 id != node && other.condition.isLive && !other.isDraining && !other.isDegraded
             }
-            let remaining = ZoneIsolation.count(receivers.values.map(\.isolatedZone))
+            let remaining = ZoneIsolation.distinctZoneCount(receivers.values.map(\.isolatedZone))
             // A cluster that was created with fewer nodes than replicas needs only as many nodes as its member sets
             // have.
             let needed = max(1, partitions.map(\.members.count).max() ?? 1)
             return remaining < needed ? .tooFewNodes(remaining: remaining, needed: needed) : nil
         case .stop:
-            let alone = held.count { partitions[$0].everyone == [node] }
-            if alone > 0 { return .onlyReplica(partitions: alone) }
-            let stuck = held.count { partition in
+            let soleReplicaCount = heldPartitions.count { partitions[$0].everyone == [node] }
+            if soleReplicaCount > 0 { return .onlyReplica(partitions: soleReplicaCount) }
+            let withoutQuorumCount = heldPartitions.count { partition in
                 let voters = peers(of: node, in: partition) { !$0.isUnresponsive }
                 return !partitions[partition].canWork(with: voters, policy: policy)
             }
-            return stuck > 0 ? .noQuorum(partitions: stuck) : nil
+            return withoutQuorumCount > 0 ? .noQuorum(partitions: withoutQuorumCount) : nil
         }
     }
 
@@ -106,7 +110,7 @@ package struct Dispensability: Sendable {
     private func peers(of node: NodeID, in partition: Int, where qualifies: (Node) -> Bool) -> [NodeID] {
         partitions[partition].everyone.filter { id in
             guard id != node, let peer = nodes[id] else { return false }
-            return peer.condition.isLive && !peer.quarantined.contains(partition) && qualifies(peer)
+            return peer.condition.isLive && !peer.quarantinedPartitions.contains(partition) && qualifies(peer)
         }
     }
 
@@ -115,7 +119,7 @@ package struct Dispensability: Sendable {
         if membership.isJoint { return .moving(partition: partition) }
         let others = membership.members.filter { $0 != node }
         guard membership.canWork(with: others, policy: policy) else { return .tooFewReplicas(partition: partition) }
-        if let corrupt = others.first(where: { nodes[$0]?.quarantined.contains(partition) == true }) {
+        if let corrupt = others.first(where: { nodes[$0]?.quarantinedPartitions.contains(partition) == true }) {
             return .quarantined(partition: partition, corrupt)
         }
         let healthy = peers(of: node, in: partition) { $0.condition == .up && !$0.isDegraded }

@@ -4,9 +4,9 @@ public import KVProtocols
 /// runs the real `MovePlanner`, and assumes that every move finishes immediately.
 public struct DrainForecast {
     /// How many replicas each node would get.
-    public private(set) var received: [NodeID: Int] = [:]
+    public private(set) var receivedReplicaCounts: [NodeID: Int] = [:]
     /// How many replicas would leave the node.
-    public private(set) var moved = 0
+    public private(set) var movedReplicaCount = 0
     /// The replicas that would stay on the node for lack of space elsewhere.
     package private(set) var shortage = SpaceShortage()
 
@@ -20,14 +20,14 @@ public struct DrainForecast {
             input.partitions[index] = input.partitions[index].finishingMove()
         }
         let before = input.partitions
-        var planner = MovePlanner(limit: .max, limitPerNode: .max)
+        var planner = MovePlanner(maximumMoves: .max, maximumMovesPerNode: .max)
         for _ in 0..<8 {
             // Assume a synced leader for every membership, so that no step waits for data to be copied.
-            input.leaders = input.partitions.map { MovePlanner.Leader(epoch: $0.epoch, isSynced: true) }
+            input.leaders = input.partitions.map { MovePlanner.LeaderStatus(epoch: $0.epoch, isSynced: true) }
             let steps = planner.plan(input)
             guard !steps.isEmpty, input.partitions.contains(where: { $0.contains(node) }) else { break }
             for step in steps {
-                input.space.charge(step.partition, to: step.membership.newcomers)
+                input.space.charge(step.partition, to: step.membership.addedMembers)
                 input.partitions[step.partition] =
                     step.membership.isJoint ? step.membership.finishingMove() : step.membership
             }
@@ -35,8 +35,10 @@ public struct DrainForecast {
         shortage.partitions = planner.shortage.partitions.filter { input.partitions[$0].contains(node) }
         if !shortage.partitions.isEmpty { shortage.nodes = planner.shortage.nodes }
         for (old, new) in zip(before, input.partitions) where old.contains(node) && !new.contains(node) {
-            moved += 1
-            for newcomer in new.members where !old.contains(newcomer) { received[newcomer, default: 0] += 1 }
+            movedReplicaCount += 1
+            for newcomer in new.members where !old.contains(newcomer) {
+                receivedReplicaCounts[newcomer, default: 0] += 1
+            }
         }
     }
 }

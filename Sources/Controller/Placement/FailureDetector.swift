@@ -4,7 +4,7 @@ public import KVProtocols
 /// milliseconds of a monotonic clock.
 ///
 /// A pause of the detector's own process does not count against the nodes: a gap between two calls of `step` that is
-/// longer than `Limits.stall` is ignored.
+/// longer than `Limits.pauseThreshold` is ignored.
 public struct FailureDetector: Sendable {
     public struct Limits: Hashable, Sendable {
         /// The milliseconds without a heartbeat after which a node is suspect. A suspect node still counts as live.
@@ -14,16 +14,16 @@ public struct FailureDetector: Sendable {
         /// How long a node must be down before its replicas are rebuilt on other nodes, in milliseconds.
         public var replaceAfter: Int
         /// How long a node must be up before rebalancing moves replicas to it, in milliseconds.
-        public var settleAfter: Int
+        public var stableAfter: Int
         /// The gap between two steps above which the detector assumes that its own process was paused, in milliseconds.
-        public var stall: Int
+        public var pauseThreshold: Int
 
         public init(failAfter: Int = 3000, replaceAfter: Int = 5000) {
             suspectAfter = max(1, failAfter / 2)
             self.failAfter = failAfter
             self.replaceAfter = replaceAfter
-            settleAfter = failAfter
-            stall = max(1000, failAfter / 2)
+            stableAfter = failAfter
+            pauseThreshold = max(1000, failAfter / 2)
         }
     }
 
@@ -43,27 +43,28 @@ public struct FailureDetector: Sendable {
     public struct Status: Hashable, Sendable {
         public var condition: Condition
         /// The time of the node's last heartbeat, or else the time at which monitoring started.
-        public var lastHeard: Int
+        public var lastHeartbeatAt: Int
         /// The time at which the node last came up or went down.
-        public var since: Int
+        public var changedAt: Int
         /// Whether the node itself reports that it can't make writes durable.
         public var isFailing: Bool
     }
 
-    /// A change that `step` or `heard` detected.
+    /// A change that `step` or `recordHeartbeat` detected.
     public enum Change: Hashable, Sendable {
         case failed(NodeID, silentFor: Int, isFailing: Bool)
-        case replaceDue(NodeID)
+        case needsReplacement(NodeID)
         case returned(NodeID, downFor: Int)
     }
 
     public let limits: Limits
     /// The nodes that are known to be running, but whose heartbeats cannot reach the controller. Missing heartbeats
     /// make these nodes suspect, but not down.
-    package var exempt: Set<NodeID> = []
+    package var exemptNodes: Set<NodeID> = []
     private var entries: [NodeID: Status] = [:]
+    /// For each node that may be stopping, the time of the call of `expectStop`.
     private var expectedStops: [NodeID: Int] = [:]
-    private var lastStep: Int?
+    private var lastStepAt: Int?
 
     public init(limits: Limits = Limits()) {
         self.limits = limits
@@ -75,18 +76,18 @@ public struct FailureDetector: Sendable {
     public func isLive(_ node: NodeID) -> Bool { entries[node]?.condition.isLive ?? false }
 
     /// Whether the node has been up long enough to receive replicas from rebalancing.
-    public func isSettled(_ node: NodeID, now: Int) -> Bool {
+    public func isStable(_ node: NodeID, now: Int) -> Bool {
         guard let entry = entries[node] else { return false }
-        return entry.condition == .up && now - entry.since >= limits.settleAfter
+        return entry.condition == .up && now - entry.changedAt >= limits.stableAfter
     }
 
     /// Begins to watch a node, as if it had just sent a heartbeat.
     public mutating func watch(_ node: NodeID, now: Int) {
         guard entries[node] == nil else { return }
-        entries[node] = Status(condition: .up, lastHeard: now, since: now, isFailing: false)
+        entries[node] = Status(condition: .up, lastHeartbeatAt: now, changedAt: now, isFailing: false)
     }
 
-    /// Records that the node may be stopping. A heartbeat that arrives at least `settleAfter` later clears this
+    /// Records that the node may be stopping. A heartbeat that arrives at least `stableAfter` later clears this
     /// expectation.
     package mutating func expectStop(of node: NodeID, now: Int) { expectedStops[node] = now }
 
@@ -98,25 +99,25 @@ public struct FailureDetector: Sendable {
     }
 
     /// Records a heartbeat. A node that reports that it cannot make writes durable is marked as down immediately.
-    public mutating func heard(_ node: NodeID, healthy: Bool, now: Int) -> Change? {
+    public mutating func recordHeartbeat(_ node: NodeID, healthy: Bool, now: Int) -> Change? {
         watch(node, now: now)
         guard var entry = entries[node] else { return nil }
         defer { entries[node] = entry }
-        entry.lastHeard = max(entry.lastHeard, now)
+        entry.lastHeartbeatAt = max(entry.lastHeartbeatAt, now)
         entry.isFailing = !healthy
-        if let since = expectedStops[node], now - since >= limits.settleAfter { expectedStops[node] = nil }
+        if let since = expectedStops[node], now - since >= limits.stableAfter { expectedStops[node] = nil }
         switch (entry.condition.isLive, healthy) {
         case (true, true):
             entry.condition = .up
             return nil
         case (true, false):
             entry.condition = .down
-            entry.since = now
+            entry.changedAt = now
             return .failed(node, silentFor: 0, isFailing: true)
         case (false, true):
-            let downFor = now - entry.since
+            let downFor = now - entry.changedAt
             entry.condition = .up
-            entry.since = now
+            entry.changedAt = now
             return .returned(node, downFor: downFor)
         case (false, false):
             return nil
@@ -125,28 +126,28 @@ public struct FailureDetector: Sendable {
 
     /// Advances the time, and returns the changes in order of node ID. O(nodes).
     public mutating func step(now: Int) -> [Change] {
-        let gap = lastStep.map { now - $0 } ?? 0
-        lastStep = now
+        let gap = lastStepAt.map { now - $0 } ?? 0
+        lastStepAt = now
         var changes: [Change] = []
         for node in entries.keys.sorted() {
             guard var entry = entries[node] else { continue }
-            if gap > limits.stall {
-                entry.lastHeard = min(now, entry.lastHeard + gap)
-                entry.since = min(now, entry.since + gap)
+            if gap > limits.pauseThreshold {
+                entry.lastHeartbeatAt = min(now, entry.lastHeartbeatAt + gap)
+                entry.changedAt = min(now, entry.changedAt + gap)
             }
-            let silent = now - entry.lastHeard
+            let heartbeatAge = now - entry.lastHeartbeatAt
             if entry.condition.isLive {
-                if silent >= limits.failAfter, !exempt.contains(node) {
+                if heartbeatAge >= limits.failAfter, !exemptNodes.contains(node) {
                     entry.condition = .down
-                    entry.since = now
-                    changes.append(.failed(node, silentFor: silent, isFailing: false))
+                    entry.changedAt = now
+                    changes.append(.failed(node, silentFor: heartbeatAge, isFailing: false))
                 } else {
-                    entry.condition = silent >= limits.suspectAfter ? .suspect : .up
+                    entry.condition = heartbeatAge >= limits.suspectAfter ? .suspect : .up
                 }
             }
-            if entry.condition == .down, now - entry.since >= limits.replaceAfter {
+            if entry.condition == .down, now - entry.changedAt >= limits.replaceAfter {
                 entry.condition = .lost
-                changes.append(.replaceDue(node))
+                changes.append(.needsReplacement(node))
             }
             entries[node] = entry
         }

@@ -14,8 +14,8 @@ public struct LeadershipGaps: Sendable {
     /// The time without a leader, in milliseconds, from which a gap counts as a fault. It is longer than any planned
     /// change.
     public let toleranceMilliseconds: Int
-    private var partitions: [Gap] = []
-    private var lastStep: Int?
+    private var gaps: [Gap] = []
+    private var lastStepAt: Int?
 
     private struct Gap {
         var milliseconds = 0
@@ -28,27 +28,27 @@ public struct LeadershipGaps: Sendable {
 
     /// Records which partitions have a leader now. O(partitions).
     public mutating func step(hasLeader: [Bool], now: Int) {
-        let elapsed = min(Self.maximumStepMilliseconds, max(0, now - (lastStep ?? now)))
-        lastStep = now
-        if partitions.count != hasLeader.count { partitions = [Gap](repeating: Gap(), count: hasLeader.count) }
+        let elapsed = min(Self.maximumStepMilliseconds, max(0, now - (lastStepAt ?? now)))
+        lastStepAt = now
+        if gaps.count != hasLeader.count { gaps = [Gap](repeating: Gap(), count: hasLeader.count) }
         for (index, hasLeader) in hasLeader.enumerated() {
             if hasLeader {
-                partitions[index].hadLeader = true
-                partitions[index].milliseconds = max(0, partitions[index].milliseconds - elapsed / Self.decayDivisor)
+                gaps[index].hadLeader = true
+                gaps[index].milliseconds = max(0, gaps[index].milliseconds - elapsed / Self.decayDivisor)
             } else {
-                partitions[index].milliseconds = min(
-                    2 * toleranceMilliseconds, partitions[index].milliseconds + elapsed)
+                gaps[index].milliseconds = min(
+                    2 * toleranceMilliseconds, gaps[index].milliseconds + elapsed)
             }
         }
     }
 
     /// Whether a leaderless partition has lacked a leader for longer than a planned change would explain.
-    public func isFault(_ partition: Int) -> Bool {
-        partitions.indices.contains(partition) && partitions[partition].milliseconds >= toleranceMilliseconds
+    public func isFaulty(_ partition: Int) -> Bool {
+        gaps.indices.contains(partition) && gaps[partition].milliseconds >= toleranceMilliseconds
     }
 
     /// Whether the partition has had a leader at any time since tracking started.
     public func hadLeader(_ partition: Int) -> Bool {
-        partitions.indices.contains(partition) && partitions[partition].hadLeader
+        gaps.indices.contains(partition) && gaps[partition].hadLeader
     }
 }

@@ -6,14 +6,14 @@ public import KVProtocols
 /// The alarm stays raised until fewer than half of the nodes are still down, or an operator acknowledges the alarm.
 public struct LossAlarm: Sendable {
     /// A node that is down and still holds replicas.
-    public struct Loss: Hashable, Sendable {
+    public struct FailedNode: Hashable, Sendable {
         public var node: NodeID
         /// When the node went down, in milliseconds.
-        public var since: Int
+        public var failedAt: Int
 
-        public init(node: NodeID, since: Int) {
+        public init(node: NodeID, failedAt: Int) {
             self.node = node
-            self.since = since
+            self.failedAt = failedAt
         }
     }
 
@@ -23,42 +23,44 @@ public struct LossAlarm: Sendable {
     }
 
     /// The time window in which failures count as simultaneous, in milliseconds. The window ends at the latest failure.
-    public let window: Int
+    public let windowMilliseconds: Int
     /// The nodes that failed together, sorted by ID; empty while there is no alarm.
-    public private(set) var nodes: [NodeID] = []
-    private var ignored: Set<NodeID>
+    public private(set) var failedNodes: [NodeID] = []
+    private var acknowledgedSet: Set<NodeID>
 
-    /// - Parameter acknowledged: the value of `acknowledged` that an earlier process stored.
-    public init(window: Int = 60_000, acknowledged: [NodeID] = []) {
-        self.window = window
-        ignored = Set(acknowledged)
+    /// - Parameter acknowledgedNodes: the value of `acknowledgedNodes` that an earlier process stored.
+    public init(windowMilliseconds: Int = 60_000, acknowledgedNodes: [NodeID] = []) {
+        self.windowMilliseconds = windowMilliseconds
+        acknowledgedSet = Set(acknowledgedNodes)
     }
 
     /// The nodes whose failure was acknowledged, sorted by ID. They raise no alarm until they have been up again.
-    public var acknowledged: [NodeID] { ignored.sorted() }
+    public var acknowledgedNodes: [NodeID] { acknowledgedSet.sorted() }
 
-    public var isRaised: Bool { !nodes.isEmpty }
+    public var isRaised: Bool { !failedNodes.isEmpty }
 
     /// Raises or clears the alarm, and returns the change, if any.
     /// - Parameters:
-    ///   - losses: all nodes that are down and hold replicas.
-    ///   - total: the number of nodes that are up or hold replicas.
+    ///   - downNodes: all nodes that are down and hold replicas.
+    ///   - nodeCount: the number of nodes that are up or hold replicas.
     ///   - withoutHeartbeat: the nodes that have not sent a heartbeat yet, and may or may not be up.
-    public mutating func step(losses: [Loss], total: Int, withoutHeartbeat: Set<NodeID> = []) -> Change? {
-        let down = Set(losses.map(\.node))
-        ignored = ignored.filter { down.contains($0) || withoutHeartbeat.contains($0) }
+    public mutating func step(downNodes: [FailedNode], nodeCount: Int, withoutHeartbeat: Set<NodeID> = []) -> Change? {
+        let down = Set(downNodes.map(\.node))
+        acknowledgedSet = acknowledgedSet.filter { down.contains($0) || withoutHeartbeat.contains($0) }
         if isRaised {
-            guard 2 * nodes.count(where: down.contains) < total else { return nil }
-            nodes = []
+            guard 2 * failedNodes.count(where: down.contains) < nodeCount else { return nil }
+            failedNodes = []
             return .cleared
         }
-        let latest = losses.map(\.since).max() ?? 0
-        let simultaneous = losses.filter { $0.since >= latest - window && !ignored.contains($0.node) }.map(\.node)
+        let latest = downNodes.map(\.failedAt).max() ?? 0
+        let simultaneous = downNodes.filter {
+            $0.failedAt >= latest - windowMilliseconds && !acknowledgedSet.contains($0.node)
+        }.map(\.node)
         // A single failure never raises the alarm: if one node is half of the cluster, no other node could take its
         // replicas anyway.
-        guard simultaneous.count >= 2, 2 * simultaneous.count >= total else { return nil }
-        nodes = simultaneous.sorted()
-        return .raised(nodes)
+        guard simultaneous.count >= 2, 2 * simultaneous.count >= nodeCount else { return nil }
+        failedNodes = simultaneous.sorted()
+        return .raised(failedNodes)
     }
 
     /// Clears the alarm, because the operator accepts that the replicas of the failed nodes will be rebuilt. The same
@@ -66,8 +68,8 @@ public struct LossAlarm: Sendable {
     /// - Returns: `false` if there is no alarm.
     public mutating func acknowledge() -> Bool {
         guard isRaised else { return false }
-        ignored.formUnion(nodes)
-        nodes = []
+        acknowledgedSet.formUnion(failedNodes)
+        failedNodes = []
         return true
     }
 }

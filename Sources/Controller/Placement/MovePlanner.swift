@@ -13,21 +13,21 @@ public struct MovePlanner: Sendable {
         public var zone: String
         public var condition: FailureDetector.Condition
         /// Whether the node has been up long enough to receive replicas from rebalancing.
-        public var isSettled: Bool
+        public var isStable: Bool
         public var isDraining: Bool
         /// See `PlacementNode.weight`.
         public var weight: Int
-        /// See `PlacementNode.excludesSiblings`.
-        package var excludesSiblings: Bool = false
+        /// See `PlacementNode.isZoneIsolated`.
+        package var isZoneIsolated: Bool = false
 
         public init(
-            id: NodeID, zone: String = "", condition: FailureDetector.Condition = .up, isSettled: Bool = true,
-            isDraining: Bool = false, weight: Int = PlacementNode.standardWeight
+            id: NodeID, zone: String = "", condition: FailureDetector.Condition = .up, isStable: Bool = true,
+            isDraining: Bool = false, weight: Int = PlacementNode.defaultWeight
         ) {
             self.id = id
             self.zone = zone
             self.condition = condition
-            self.isSettled = isSettled
+            self.isStable = isStable
             self.isDraining = isDraining
             self.weight = weight
         }
@@ -35,7 +35,7 @@ public struct MovePlanner: Sendable {
 
     /// The latest report from a partition's leader. If several live nodes claim to lead, it is the report with the
     /// highest ballot.
-    public struct Leader: Hashable, Sendable {
+    public struct LeaderStatus: Hashable, Sendable {
         public var epoch: UInt64
         public var isSynced: Bool
         /// The partition's leader, which copies the data during a move. If `nil`, the move does not count against any
@@ -62,20 +62,20 @@ public struct MovePlanner: Sendable {
         /// sizes in memberships.
         public var quorum: Quorum?
         /// Nodes that are about to be stopped, and whose leadership must be transferred to other nodes.
-        public var yielding: Set<NodeID> = []
+        public var yieldingNodes: Set<NodeID> = []
         /// The nodes whose replica is corrupt, by partition.
-        public var quarantined: [Int: Set<NodeID>] = [:]
+        public var quarantinedNodes: [Int: Set<NodeID>] = [:]
         /// The leader's report for each partition; `nil` where no live node reports that it is the leader.
-        public var leaders: [Leader?]
+        public var leaders: [LeaderStatus?]
         /// Whether an alarm prevents new moves. Moves in progress can still complete.
         public var isHalted: Bool
         package var space: SpaceBudget = .unlimited
         /// The new members that have run out of disk space during a move, by partition.
-        package var outOfSpace: [Int: Set<NodeID>] = [:]
+        package var outOfSpaceNodes: [Int: Set<NodeID>] = [:]
 
         public init(
-            partitions: [Membership], nodes: [Node], policy: ReplicationPolicy, leaders: [Leader?],
-            isHalted: Bool = false, quorum: Quorum? = nil, yielding: Set<NodeID> = []
+            partitions: [Membership], nodes: [Node], policy: ReplicationPolicy, leaders: [LeaderStatus?],
+            isHalted: Bool = false, quorum: Quorum? = nil, yieldingNodes: Set<NodeID> = []
         ) {
             self.partitions = partitions
             self.nodes = nodes
@@ -83,7 +83,7 @@ public struct MovePlanner: Sendable {
             self.leaders = leaders
             self.isHalted = isHalted
             self.quorum = quorum
-            self.yielding = yielding
+            self.yieldingNodes = yieldingNodes
         }
     }
 
@@ -117,45 +117,49 @@ public struct MovePlanner: Sendable {
     }
 
     /// The maximum number of concurrent moves.
-    public let limit: Int
+    public let maximumMoves: Int
     /// The maximum number of concurrent moves in which one node receives a replica. The same limit applies to sending.
-    public let limitPerNode: Int
+    public let maximumMovesPerNode: Int
     /// The number of partitions that should move but have not started, as of the last call of `plan`. They wait because
     /// of the concurrency limits, too few live members, a cluster that is not yet stable, or an alarm.
-    public var waiting: Int { waitingRepairs + waitingRebalances }
-    /// The repairs and drains that wait for disk space, as of the last call of `plan`. `waiting` does not include them.
+    public var waitingCount: Int { waitingRepairs + waitingRebalances }
+    /// The repairs and drains that wait for disk space, as of the last call of `plan`. `waitingCount` does not include
+    /// them.
     package private(set) var shortage = SpaceShortage()
     private var waitingRepairs = 0
     private var waitingRebalances = 0
     /// Partitions whose move replaces a failed member, and becomes unnecessary if that member returns.
-    private var repairing: Set<Int> = []
+    private var repairingPartitions: Set<Int> = []
 
-    /// - Parameter repairing: the partitions whose move in progress replaces failed members, according to the state
-    ///   that was stored before the controller restarted. Any other move in progress is completed like a planned move.
-    public init(limit: Int = 8, limitPerNode: Int = 4, repairing: Set<Int> = []) {
-        self.limit = max(1, limit)
-        self.limitPerNode = max(1, limitPerNode)
-        self.repairing = repairing
+    /// - Parameter repairingPartitions: the partitions whose move in progress replaces failed members, according to the
+    ///   state that was stored before the controller restarted. Any other move in progress is completed like a planned
+    ///   move.
+    public init(maximumMoves: Int = 8, maximumMovesPerNode: Int = 4, repairingPartitions: Set<Int> = []) {
+        self.maximumMoves = max(1, maximumMoves)
+        self.maximumMovesPerNode = max(1, maximumMovesPerNode)
+        self.repairingPartitions = repairingPartitions
     }
 
     /// Returns the next steps: first the steps for moves in progress, then evictions, leadership transfers, repairs,
     /// drains and rebalancing. Each group is in order of partition, except that `repairAndDrain` starts with the
     /// partitions that have the fewest live members.
     public mutating func plan(_ input: Input) -> [Step] {
-        var pass = PlannerPass(input, limit: limit, limitPerNode: limitPerNode)
-        repairing = repairing.filter { $0 < input.partitions.count && input.partitions[$0].isJoint }
+        var pass = PlannerPass(input, maximumMoves: maximumMoves, maximumMovesPerNode: maximumMovesPerNode)
+        repairingPartitions = repairingPartitions.filter { $0 < input.partitions.count && input.partitions[$0].isJoint }
         for partition in input.partitions.indices where input.partitions[partition].isJoint {
-            pass.advanceMove(partition, isRepair: repairing.contains(partition))
+            pass.advanceMove(partition, isRepair: repairingPartitions.contains(partition))
         }
         pass.evictQuarantined()
         pass.transferLeaderships()
         waitingRepairs = pass.repairAndDrain()
         shortage = pass.shortage
-        if let seen = input.isHalted ? 0 : pass.rebalance() { waitingRebalances = seen }
+        if let count = input.isHalted ? 0 : pass.rebalance() { waitingRebalances = count }
         for step in pass.steps where step.kind == .start(.repair) {
             // Track only the moves that drop a member. A set that only grows has no failed member that could return.
             let members = step.membership.members
-            if step.membership.previous?.allSatisfy(members.contains) == false { repairing.insert(step.partition) }
+            if step.membership.previous?.allSatisfy(members.contains) == false {
+                repairingPartitions.insert(step.partition)
+            }
         }
         return pass.steps
     }

@@ -6,38 +6,38 @@ public struct PlacementNode: Hashable, Sendable {
     /// The zone, such as `rack2` or the nested `rack2/m7`. If empty, the node is in a zone of its own.
     public var zone: String
     /// Whether the node may keep its replicas.
-    public var keeps: Bool
+    public var keepsReplicas: Bool
     /// Whether the node may receive more replicas.
-    public var accepts: Bool
+    public var acceptsReplicas: Bool
     /// Whether the node counts towards quorums.
     public var isLive: Bool
     /// The node's share of replicas and of preferred leaders, compared with the other nodes: weight 200 gets twice as
     /// many as weight 100. At least 1.
     public var weight: Int
     /// Whether the node must not share a partition with another node of the same zone (the `isolate_zones` setting).
-    package var excludesSiblings: Bool = false
+    package var isZoneIsolated: Bool = false
 
     /// The default weight.
-    public static let standardWeight = 100
+    public static let defaultWeight = 100
     /// The maximum weight. Higher weights would gain nothing, and this limit keeps products of weights and counts far
     /// from overflowing.
     public static let maximumWeight = 10_000
 
     public init(
-        id: NodeID, zone: String = "", keeps: Bool = true, accepts: Bool = true, isLive: Bool = true,
-        weight: Int = PlacementNode.standardWeight
+        id: NodeID, zone: String = "", keepsReplicas: Bool = true, acceptsReplicas: Bool = true, isLive: Bool = true,
+        weight: Int = PlacementNode.defaultWeight
     ) {
         self.id = id
         self.zone = zone
-        self.keeps = keeps
-        self.accepts = accepts
+        self.keepsReplicas = keepsReplicas
+        self.acceptsReplicas = acceptsReplicas
         self.isLive = isLive
         self.weight = min(max(1, weight), PlacementNode.maximumWeight)
     }
 
-    package func excludingSiblings(_ excludes: Bool) -> PlacementNode {
+    package func withZoneIsolation(_ isIsolated: Bool) -> PlacementNode {
         var node: PlacementNode = self
-        node.excludesSiblings = excludes
+        node.isZoneIsolated = isIsolated
         return node
     }
 }
@@ -45,38 +45,38 @@ public struct PlacementNode: Hashable, Sendable {
 /// A list of nodes that identifies nodes and zones by index, so that the loops of `Assignment` compare integers. The
 /// nodes keep the order in which they were given. A node's load is a number of replicas or leaderships, divided by the
 /// node's weight.
-struct Roster {
+struct IndexedNodes {
     let nodes: [PlacementNode]
     let zones: Zones
-    private let index: [NodeID: Int]
+    private let indexByID: [NodeID: Int]
 
     init(_ nodes: [PlacementNode]) {
         self.nodes = nodes
         zones = Zones(nodes.map(\.zone))
-        index = Dictionary(nodes.enumerated().map { ($1.id, $0) }) { _, last in last }
+        indexByID = Dictionary(nodes.enumerated().map { ($1.id, $0) }) { _, last in last }
     }
 
     /// Whether neither zones nor weights constrain the placement.
     var isUniform: Bool { zones.areDistinct && nodes.allSatisfy { $0.weight == nodes[0].weight } }
 
     /// The node's index; `nil` if the node is not in the list, which means that it no longer exists.
-    func position(of node: NodeID) -> Int? { index[node] }
+    func index(of node: NodeID) -> Int? { indexByID[node] }
 
-    func keeps(_ node: NodeID) -> Bool { position(of: node).map { nodes[$0].keeps } ?? false }
+    func keepsReplicas(_ node: NodeID) -> Bool { index(of: node).map { nodes[$0].keepsReplicas } ?? false }
 
-    func isLive(_ node: NodeID) -> Bool { position(of: node).map { nodes[$0].isLive } ?? false }
+    func isLive(_ node: NodeID) -> Bool { index(of: node).map { nodes[$0].isLive } ?? false }
 
     /// Whether `left` replicas on node `one` are a smaller load than `right` replicas on node `other`, relative to the
     /// nodes' weights.
-    func isLess(_ left: Int, of one: Int, than right: Int, of other: Int) -> Bool {
+    func isLighterLoad(_ left: Int, of one: Int, than right: Int, of other: Int) -> Bool {
         left * nodes[other].weight < right * nodes[one].weight
     }
 
     /// Returns the node indexes in ascending order of `count` divided by the node's weight. Ties are ordered by index.
-    func ascending(_ positions: [Int], by count: (Int) -> Int) -> [Int] {
-        positions.sorted { left, right in
-            let (lefts, rights) = (count(left) * nodes[right].weight, count(right) * nodes[left].weight)
-            return lefts != rights ? lefts < rights : left < right
+    func sortedByLoad(_ nodeIndexes: [Int], by count: (Int) -> Int) -> [Int] {
+        nodeIndexes.sorted { left, right in
+            let (leftLoad, rightLoad) = (count(left) * nodes[right].weight, count(right) * nodes[left].weight)
+            return leftLoad != rightLoad ? leftLoad < rightLoad : left < right
         }
     }
 
@@ -84,23 +84,25 @@ struct Roster {
     /// weights, that is the case if `old` has at least two more replicas than `new`. Repeating such moves terminates,
     /// and yields the shares of Webster's apportionment method.
     func improvesBalance(_ load: [Int], from old: Int, to new: Int) -> Bool {
-        isLess(2 * load[new] + 1, of: new, than: 2 * load[old] - 1, of: old)
+        isLighterLoad(2 * load[new] + 1, of: new, than: 2 * load[old] - 1, of: old)
     }
 
     /// Whether zone isolation forbids adding the node to `members`. The member `leaving` is ignored.
     func isExcluded(_ node: Int, by members: [Int], without leaving: Int? = nil) -> Bool {
-        nodes[node].excludesSiblings && members.contains { $0 != leaving && zones.areSame(node, $0) }
+        nodes[node].isZoneIsolated && members.contains { $0 != leaving && zones.areSame(node, $0) }
     }
 
     /// Returns the best node for another replica: the node with the least zone overlap with `members`, and among those,
     /// the node with the lowest load for its weight.
     func bestAddition(to members: [Int], load: [Int], excluding excluded: [Int] = []) -> (node: Int, overlap: Int)? {
         var best: (node: Int, overlap: Int)?
-        for node in nodes.indices where nodes[node].accepts && !members.contains(node) && !excluded.contains(node) {
+        for node in nodes.indices
+        where nodes[node].acceptsReplicas && !members.contains(node) && !excluded.contains(node) {
             if isExcluded(node, by: members) { continue }
             let overlap = zones.overlap(of: node, with: members)
             if let best {
-                let isLighter = isLess(2 * load[node] + 1, of: node, than: 2 * load[best.node] + 1, of: best.node)
+                let isLighter = isLighterLoad(
+                    2 * load[node] + 1, of: node, than: 2 * load[best.node] + 1, of: best.node)
                 guard overlap == best.overlap ? isLighter : overlap < best.overlap else { continue }
             }
             best = (node, overlap)

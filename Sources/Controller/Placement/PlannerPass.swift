@@ -7,58 +7,63 @@ struct PlannerPass {
     private(set) var shortage = SpaceShortage()
     private var space: SpaceBudget
     private var partitions: [Membership]
+    /// For each partition, whether this pass has already taken a step for it.
     private var hasStep: [Bool]
-    private let condition: [NodeID: FailureDetector.Condition]
+    private let conditions: [NodeID: FailureDetector.Condition]
     private let draining: Set<NodeID>
     private let isolation: ZoneIsolation
 
-    private let limit: Int
-    private let limitPerNode: Int
-    private var inFlight = 0
+    private let maximumMoves: Int
+    private let maximumMovesPerNode: Int
+    private var movesInProgress = 0
     /// For each node, the number of moves in progress in which it receives a replica.
-    private var receiving: [NodeID: Int] = [:]
-    private var sending: [NodeID: Int] = [:]
+    private var receivingCounts: [NodeID: Int] = [:]
+    /// For each node, the number of moves in progress in which it sends a replica.
+    private var sendingCounts: [NodeID: Int] = [:]
 
-    init(_ input: MovePlanner.Input, limit: Int, limitPerNode: Int) {
+    init(_ input: MovePlanner.Input, maximumMoves: Int, maximumMovesPerNode: Int) {
         self.input = input
-        self.limit = limit
-        self.limitPerNode = limitPerNode
+        self.maximumMoves = maximumMoves
+        self.maximumMovesPerNode = maximumMovesPerNode
         partitions = input.partitions
         space = input.space.afterMoves(in: input.partitions)
         hasStep = Array(repeating: false, count: input.partitions.count)
-        condition = Dictionary(input.nodes.map { ($0.id, $0.condition) }) { first, _ in first }
+        conditions = Dictionary(input.nodes.map { ($0.id, $0.condition) }) { first, _ in first }
         draining = Set(input.nodes.filter(\.isDraining).map(\.id))
         isolation = ZoneIsolation(
-            input.nodes.map { PlacementNode(id: $0.id, zone: $0.zone).excludingSiblings($0.excludesSiblings) })
-        for partition in partitions.indices { count(partition, by: 1) }
+            input.nodes.map { PlacementNode(id: $0.id, zone: $0.zone).withZoneIsolation($0.isZoneIsolated) })
+        for partition in partitions.indices { countMove(partition, by: 1) }
     }
 
     /// Adds the partition's move, if any, to the counts of moves in progress if `change` is 1, or subtracts it if
     /// `change` is -1.
-    private mutating func count(_ partition: Int, by change: Int) {
+    private mutating func countMove(_ partition: Int, by change: Int) {
         let membership = partitions[partition]
         guard membership.isJoint else { return }
-        inFlight += change
-        for node in membership.newcomers { receiving[node, default: 0] += change }
-        if let leader = input.leaders[partition]?.node { sending[leader, default: 0] += change }
+        movesInProgress += change
+        for node in membership.addedMembers { receivingCounts[node, default: 0] += change }
+        if let leader = input.leaders[partition]?.node { sendingCounts[leader, default: 0] += change }
     }
 
     /// Whether the move to `next` may begin: the concurrency limits allow it, the new members have enough disk space,
     /// and the partition has an intact replica. A change without a joint membership copies nothing, and is always
     /// allowed.
-    private func isWithinLimits(_ partition: Int, for next: Membership) -> Bool {
+    private func mayStartMove(_ partition: Int, for next: Membership) -> Bool {
         guard next.isJoint else { return true }
         // Without an intact replica the move could not finish, and would make the remaining keys unavailable.
-        if input.quarantined[partition]?.isSuperset(of: partitions[partition].members) == true { return false }
-        let newcomers = next.newcomers
+        if input.quarantinedNodes[partition]?.isSuperset(of: partitions[partition].members) == true { return false }
+        let newcomers = next.addedMembers
         guard newcomers.allSatisfy({ space.fits(partition, on: $0) }) else { return false }
-        guard inFlight < limit, newcomers.allSatisfy({ receiving[$0, default: 0] < limitPerNode }) else { return false }
+        guard movesInProgress < maximumMoves,
+            newcomers.allSatisfy({ receivingCounts[$0, default: 0] < maximumMovesPerNode })
+        else { return false }
         guard !newcomers.isEmpty, let leader = input.leaders[partition]?.node else { return true }
-        return sending[leader, default: 0] < limitPerNode
+        return sendingCounts[leader, default: 0] < maximumMovesPerNode
     }
 
-    private func isLive(_ node: NodeID) -> Bool { condition[node]?.isLive ?? false }
-    private func isLost(_ node: NodeID) -> Bool { condition[node] ?? .lost == .lost }
+    private func isLive(_ node: NodeID) -> Bool { conditions[node]?.isLive ?? false }
+    /// Whether the node no longer exists, or has been down for so long that its replicas are rebuilt on other nodes.
+    private func isLost(_ node: NodeID) -> Bool { conditions[node] ?? .lost == .lost }
 
     /// Whether every active member set has enough live nodes to elect a leader and commit writes.
     private func hasQuorum(_ membership: Membership) -> Bool {
@@ -71,59 +76,65 @@ struct PlannerPass {
         hasQuorum(next) && isolation.allows(next.members, after: partitions[partition])
     }
 
-    private mutating func take(_ partition: Int, _ membership: Membership, _ kind: MovePlanner.Step.Kind) {
+    private mutating func addStep(_ partition: Int, _ membership: Membership, _ kind: MovePlanner.Step.Kind) {
         steps.append(MovePlanner.Step(partition: partition, membership: membership, kind: kind))
-        space.charge(partition, to: membership.newcomers.filter { !partitions[partition].contains($0) })
-        count(partition, by: -1)
+        space.charge(partition, to: membership.addedMembers.filter { !partitions[partition].contains($0) })
+        countMove(partition, by: -1)
         partitions[partition] = membership
-        count(partition, by: 1)
+        countMove(partition, by: 1)
         hasStep[partition] = true
     }
 
-    private func placementNodes(settledOnly: Bool) -> [PlacementNode] {
+    private func placementNodes(stableOnly: Bool) -> [PlacementNode] {
         input.nodes.map { node in
             PlacementNode(
-                id: node.id, zone: node.zone, keeps: node.condition != .lost && !node.isDraining,
-                accepts: node.condition == .up && !node.isDraining && (node.isSettled || !settledOnly),
+                id: node.id, zone: node.zone, keepsReplicas: node.condition != .lost && !node.isDraining,
+                acceptsReplicas: node.condition == .up && !node.isDraining && (node.isStable || !stableOnly),
                 isLive: node.condition.isLive, weight: node.weight
-            ).excludingSiblings(node.excludesSiblings)
+            ).withZoneIsolation(node.isZoneIsolated)
         }
     }
 
     // MARK: Moves in progress
 
+    /// Finishes, reverts or redirects the partition's move in progress, if that is possible now.
     mutating func advanceMove(_ partition: Int, isRepair: Bool) {
         let membership = partitions[partition]
         guard let previous = membership.previous else { return }
         let rebuild = rebuild(of: partition)
-        if !input.isHalted, let next = rebuild.keepingIntactReplica() {
-            if isSafe(next, for: partition) { return take(partition, next, .evict) }
+        if !input.isHalted, let next = rebuild.membershipKeepingIntactReplica() {
+            if isSafe(next, for: partition) { return addStep(partition, next, .evict) }
             // Zone isolation forbids keeping the intact replica, because its replacement is in the same zone. Revert
             // the move, so that the corrupt replica can be evicted from the previous member set.
-            if !isolation.allows(next.members, after: membership), let back = membership.moving(to: previous),
-                !back.isJoint, hasQuorum(back)
+            if !isolation.allows(next.members, after: membership), let reverted = membership.moving(to: previous),
+                !reverted.isJoint, hasQuorum(reverted)
             {
-                return take(partition, back, .revert)
+                return addStep(partition, reverted, .revert)
             }
         }
-        if let full = input.outOfSpace[partition], let next = membership.withoutNewcomers(full), hasQuorum(next) {
-            return take(partition, next, next.isJoint ? .retarget : .revert)
+        if let fullNodes = input.outOfSpaceNodes[partition], let next = membership.withoutAddedMembers(fullNodes),
+            hasQuorum(next)
+        {
+            return addStep(partition, next, next.isJoint ? .retarget : .revert)
         }
         if let leader = input.leaders[partition], leader.epoch == membership.epoch, leader.isSynced,
-            !isStillCopying(membership, leader, corrupt: rebuild.corrupt), rebuild.mayFinish(under: leader)
+            !isStillCopying(membership, leader, corrupt: rebuild.corruptNodes), rebuild.mayFinish(under: leader)
         {
-            let final = rebuild.finishing(replicas: input.policy.replicas) { !isLost($0) && !draining.contains($0) }
-            if isSafe(final, for: partition) { take(partition, final, .finish) }
+            let final = rebuild.membershipAfterMove(replicas: input.policy.replicas) {
+                !isLost($0) && !draining.contains($0)
+            }
+            if isSafe(final, for: partition) { addStep(partition, final, .finish) }
             return
         }
         guard !input.isHalted else { return }
-        let isWhole = previous.allSatisfy { isLive($0) && !draining.contains($0) }
-        let isBroken = membership.members.contains(where: isLost)
+        let canKeepPreviousMembers = previous.allSatisfy { isLive($0) && !draining.contains($0) }
+        let hasLostMember = membership.members.contains(where: isLost)
         // After a recovery, committed records may exist on only one replica until the move has finished.
         let canRevert = membership.previousQuorum != .recovery
-        if isWhole, canRevert, isRepair || isBroken, let back = membership.moving(to: previous) {
-            take(partition, back, .revert)
-        } else if isBroken {
+        if canKeepPreviousMembers, canRevert, isRepair || hasLostMember, let reverted = membership.moving(to: previous)
+        {
+            addStep(partition, reverted, .revert)
+        } else if hasLostMember {
             retarget(partition, previous: previous)
         }
     }
@@ -132,9 +143,11 @@ struct PlannerPass {
     /// quorum that excludes this member, but it waits for two reasons: a leaving member is useful until its replacement
     /// is complete, and the copying should count towards the concurrency limits. The move does not wait for a member
     /// that has no disk space left, or whose heartbeats do not reach the controller.
-    private func isStillCopying(_ membership: Membership, _ leader: MovePlanner.Leader, corrupt: Set<NodeID>) -> Bool {
-        membership.newcomers.contains {
-            condition[$0] == .up && leader.lagging.contains($0) && !corrupt.contains($0)
+    private func isStillCopying(_ membership: Membership, _ leader: MovePlanner.LeaderStatus, corrupt: Set<NodeID>)
+        -> Bool
+    {
+        membership.addedMembers.contains {
+            conditions[$0] == .up && leader.lagging.contains($0) && !corrupt.contains($0)
         }
     }
 
@@ -144,18 +157,18 @@ struct PlannerPass {
         let membership = partitions[partition]
         let lost = membership.members.filter(isLost)
         let kept = membership.members.filter { !isLost($0) }
-        let back = previous.filter { isLive($0) && !draining.contains($0) && !kept.contains($0) }
+        let returning = previous.filter { isLive($0) && !draining.contains($0) && !kept.contains($0) }
         var sets = partitions.map(\.members)
-        let candidates: [NodeID] = back + lost.dropFirst(back.count) + lost.prefix(back.count)
+        let candidates: [NodeID] = returning + lost.dropFirst(returning.count) + lost.prefix(returning.count)
         sets[partition] = isolation.fill(
-            kept, to: membership.members.count, from: candidates, like: [membership.members, previous])
+            kept, to: membership.members.count, from: candidates, existingSets: [membership.members, previous])
         let target = Assignment.repaired(
-            sets, nodes: placementNodes(settledOnly: false), replicas: input.policy.replicas, space: space
+            sets, nodes: placementNodes(stableOnly: false), replicas: input.policy.replicas, space: space
         ).sets[partition]
         guard Set(target) != Set(membership.members), let next = membership.moving(to: target),
             isSafe(next, for: partition)
         else { return }
-        take(partition, next, next.isJoint ? .retarget : .revert)
+        addStep(partition, next, next.isJoint ? .retarget : .revert)
     }
 
     // MARK: New moves
@@ -167,27 +180,29 @@ struct PlannerPass {
 
     private func rebuild(of partition: Int) -> ReplicaRebuild {
         ReplicaRebuild(
-            membership: partitions[partition], corrupt: input.quarantined[partition] ?? [],
+            membership: partitions[partition], corruptNodes: input.quarantinedNodes[partition] ?? [],
             live: partitions[partition].everyone.filter(isLive))
     }
 
+    /// Starts moves that drop corrupt replicas, so that they can be rebuilt.
     mutating func evictQuarantined() {
-        for partition in input.quarantined.keys.sorted() where !input.isHalted && partitions.indices ~= partition {
-            guard !hasStep[partition], let next = rebuild(of: partition).evicting(), hasQuorum(next),
-                isWithinLimits(partition, for: next)
+        for partition in input.quarantinedNodes.keys.sorted() where !input.isHalted && partitions.indices ~= partition {
+            guard !hasStep[partition], let next = rebuild(of: partition).evictionMembership(), hasQuorum(next),
+                mayStartMove(partition, for: next)
             else { continue }
-            take(partition, next, .evict)
+            addStep(partition, next, .evict)
         }
     }
 
     /// Transfers the leadership of nodes that are about to be stopped. This copies nothing, so no limit applies.
     mutating func transferLeaderships() {
-        guard !input.yielding.isEmpty else { return }
+        guard !input.yieldingNodes.isEmpty else { return }
         for partition in partitions.indices where !partitions[partition].isJoint && !hasStep[partition] {
             let members = partitions[partition].members
-            let target = members.filter { !input.yielding.contains($0) } + members.filter(input.yielding.contains)
+            let target =
+                members.filter { !input.yieldingNodes.contains($0) } + members.filter(input.yieldingNodes.contains)
             guard let next = partitions[partition].moving(to: target), hasQuorum(next) else { continue }
-            take(partition, next, .start(.rebalance))
+            addStep(partition, next, .start(.rebalance))
         }
     }
 
@@ -196,19 +211,21 @@ struct PlannerPass {
     /// - Returns: how many partitions must wait.
     mutating func repairAndDrain() -> Int {
         let (targets, shortage) = Assignment.repaired(
-            partitions.map(\.members), nodes: placementNodes(settledOnly: false), replicas: input.policy.replicas,
+            partitions.map(\.members), nodes: placementNodes(stableOnly: false), replicas: input.policy.replicas,
             space: space)
         self.shortage = shortage
-        func candidates(_ wanted: MovePlanner.Reason) -> [(live: Int, partition: Int)] {
+        func candidates(_ requestedReason: MovePlanner.Reason) -> [(live: Int, partition: Int)] {
             partitions.indices.compactMap { partition in
-                let now = partitions[partition]
-                let isResized = quorum(for: partition).map { $0 != now.quorum } ?? false
-                guard !now.isJoint, !hasStep[partition], isResized || Set(targets[partition]) != Set(now.members)
+                let current = partitions[partition]
+                let isResized = quorum(for: partition).map { $0 != current.quorum } ?? false
+                guard !current.isJoint, !hasStep[partition],
+                    isResized || Set(targets[partition]) != Set(current.members)
                 else { return nil }
-                let needsRepair = now.members.contains(where: isLost) || targets[partition].count > now.members.count
+                let needsRepair =
+                    current.members.contains(where: isLost) || targets[partition].count > current.members.count
                 let reason: MovePlanner.Reason =
-                    needsRepair ? .repair : now.members.contains(where: draining.contains) ? .drain : .rebalance
-                return reason == wanted ? (now.members.count(where: isLive), partition) : nil
+                    needsRepair ? .repair : current.members.contains(where: draining.contains) ? .drain : .rebalance
+                return reason == requestedReason ? (current.members.count(where: isLive), partition) : nil
             }
         }
         var waiting = 0
@@ -216,12 +233,12 @@ struct PlannerPass {
             for (_, partition) in candidates(reason).sorted(by: <) {
                 guard !input.isHalted,
                     let next = partitions[partition].moving(to: targets[partition], quorum: quorum(for: partition)),
-                    isSafe(next, for: partition), isWithinLimits(partition, for: next)
+                    isSafe(next, for: partition), mayStartMove(partition, for: next)
                 else {
                     waiting += 1
                     continue
                 }
-                take(partition, next, .start(reason))
+                addStep(partition, next, .start(reason))
             }
         }
         return waiting
@@ -232,34 +249,35 @@ struct PlannerPass {
     /// - Returns: how many partitions must wait, which is 0 if the cluster is not stable. Returns `nil` if the maximum
     ///   number of moves is already in progress, so that the balance was not examined.
     mutating func rebalance() -> Int? {
-        guard inFlight < limit else { return nil }
-        guard steps.isEmpty, input.yielding.isEmpty, partitions.allSatisfy({ $0.everyone.allSatisfy { isLive($0) } }),
+        guard movesInProgress < maximumMoves else { return nil }
+        guard steps.isEmpty, input.yieldingNodes.isEmpty,
+            partitions.allSatisfy({ $0.everyone.allSatisfy { isLive($0) } }),
             partitions.indices.allSatisfy({ input.leaders[$0]?.epoch == partitions[$0].epoch })
         else { return 0 }
-        var nodes = placementNodes(settledOnly: true)
+        var nodes = placementNodes(stableOnly: true)
         let sets = partitions.map(\.members)
         // Wait for any node that has only just come up, because it will soon change the target assignment.
-        guard input.nodes.allSatisfy({ $0.isSettled || !$0.condition.isLive }),
-            sets.allSatisfy({ set in set.allSatisfy { !draining.contains($0) } }), !isFirstMap(sets, nodes)
+        guard input.nodes.allSatisfy({ $0.isStable || !$0.condition.isLive }),
+            sets.allSatisfy({ set in set.allSatisfy { !draining.contains($0) } }), !isInitialAssignment(sets, nodes)
         else { return 0 }
         // Exclude the nodes that are short of space, because a target assignment that does not fit would never be
         // reached.
-        let tight: Set<NodeID> = space.nodesLowOnSpace
-        for index in nodes.indices where tight.contains(nodes[index].id) { nodes[index].accepts = false }
+        let lowOnSpace: Set<NodeID> = space.nodesLowOnSpace
+        for index in nodes.indices where lowOnSpace.contains(nodes[index].id) { nodes[index].acceptsReplicas = false }
         let targets = Assignment.balanced(sets, nodes: nodes, replicas: input.policy.replicas)
-        var started = inFlight
+        var started = movesInProgress
         var waiting = 0
         for partition in partitions.indices where targets[partition] != sets[partition] {
-            let now = partitions[partition]
-            guard !now.isJoint, started < limit,
-                let next = now.moving(to: targets[partition], quorum: quorum(for: partition)),
-                next.everyone.allSatisfy(isLive), isolation.allows(next.members, after: now),
-                isWithinLimits(partition, for: next)
+            let current = partitions[partition]
+            guard !current.isJoint, started < maximumMoves,
+                let next = current.moving(to: targets[partition], quorum: quorum(for: partition)),
+                next.everyone.allSatisfy(isLive), isolation.allows(next.members, after: current),
+                mayStartMove(partition, for: next)
             else {
                 waiting += 1
                 continue
             }
-            take(partition, next, .start(.rebalance))
+            addStep(partition, next, .start(.rebalance))
             started += 1
         }
         return waiting
@@ -268,10 +286,10 @@ struct PlannerPass {
     /// Whether `sets` is the initial assignment of a new cluster. That assignment is not rebalanced, although the
     /// nodes' replica counts may differ by more than one if the number of partitions is not a multiple of the number of
     /// nodes.
-    private func isFirstMap(_ sets: [[NodeID]], _ nodes: [PlacementNode]) -> Bool {
-        let taking = nodes.filter(\.accepts)
+    private func isInitialAssignment(_ sets: [[NodeID]], _ nodes: [PlacementNode]) -> Bool {
+        let receivers = nodes.filter(\.acceptsReplicas)
         // An initial assignment with zones or weights is already balanced, and is expensive to recompute.
-        guard Roster(taking).isUniform else { return false }
-        return sets == Assignment.initial(nodes: taking, partitions: sets.count, replicas: input.policy.replicas)
+        guard IndexedNodes(receivers).isUniform else { return false }
+        return sets == Assignment.initial(nodes: receivers, partitions: sets.count, replicas: input.policy.replicas)
     }
 }

@@ -10,7 +10,7 @@ package struct ReplicaGaps: Sendable {
 
     private struct Gap {
         var state: State = .unknown
-        var lagsSince: Int?
+        var laggingSince: Int?
     }
 
     /// How long replicas may differ while no move is in progress, in milliseconds. After that, the partition is
@@ -24,9 +24,9 @@ package struct ReplicaGaps: Sendable {
     package mutating func step(_ partitions: [ClusterHealth.Partition], isMoving: (Int) -> Bool, now: Int) {
         if gaps.count != partitions.count { gaps = [Gap](repeating: Gap(), count: partitions.count) }
         for (index, partition) in partitions.enumerated() {
-            let lags: Bool = partition.isInSync == false && !isMoving(index)
-            gaps[index].lagsSince = lags ? gaps[index].lagsSince ?? now : nil
-            if partition.lacksReplica || now - (gaps[index].lagsSince ?? now) >= toleranceMilliseconds {
+            let isLagging: Bool = partition.isInSync == false && !isMoving(index)
+            gaps[index].laggingSince = isLagging ? gaps[index].laggingSince ?? now : nil
+            if partition.lacksReplica || now - (gaps[index].laggingSince ?? now) >= toleranceMilliseconds {
                 gaps[index].state = .incomplete
             } else if partition.isInSync == true {
                 gaps[index].state = .complete

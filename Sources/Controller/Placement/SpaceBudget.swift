@@ -3,40 +3,43 @@ package import KVProtocols
 /// Determines whether a node has disk space for another replica. This is the only implementation of that rule: moves
 /// and their forecasts all use it.
 package struct SpaceBudget: Hashable, Sendable {
-    package static let unlimited = SpaceBudget(available: [:], sizes: [])
+    package static let unlimited = SpaceBudget(availableBytes: [:], replicaBytes: [])
 
-    private var available: [NodeID: UInt64]
-    private let sizes: [UInt64]
+    private var availableBytes: [NodeID: UInt64]
+    private let replicaBytes: [UInt64]
 
     /// - Parameters:
-    ///   - available: the bytes that each node can still take. A node without an entry has no limit.
-    ///   - sizes: the estimated bytes of one replica of each partition.
-    package init(available: [NodeID: UInt64], sizes: [UInt64]) {
-        self.available = available
-        self.sizes = sizes
+    ///   - availableBytes: the bytes that each node can still take. A node without an entry has no limit.
+    ///   - replicaBytes: the estimated bytes of one replica of each partition.
+    package init(availableBytes: [NodeID: UInt64], replicaBytes: [UInt64]) {
+        self.availableBytes = availableBytes
+        self.replicaBytes = replicaBytes
     }
 
     package func fits(_ partition: Int, on node: NodeID) -> Bool {
-        available[node].map { sizes[partition] < $0 } ?? true
+        availableBytes[node].map { replicaBytes[partition] < $0 } ?? true
     }
 
     /// The nodes that lack the space for a replica of the largest partition.
     var nodesLowOnSpace: Set<NodeID> {
-        let largest: UInt64 = sizes.max() ?? 0
-        return Set(available.filter { $0.value <= largest }.keys)
+        let largest: UInt64 = replicaBytes.max() ?? 0
+        return Set(availableBytes.filter { $0.value <= largest }.keys)
     }
 
+    /// Subtracts the size of one replica of the partition from the available space of each of `nodes`.
     package mutating func charge(_ partition: Int, to nodes: [NodeID]) {
-        for node in nodes { available[node] = available[node].map { $0 - min($0, sizes[partition]) } }
+        for node in nodes { availableBytes[node] = availableBytes[node].map { $0 - min($0, replicaBytes[partition]) } }
     }
 
     /// The budget that remains after the moves in progress. Each move is charged in full, although part of its data may
     /// be on the disk already.
     package func afterMoves(in partitions: [Membership]) -> SpaceBudget {
-        guard !available.isEmpty else { return self }
-        var rest: SpaceBudget = self
-        for (partition, membership) in partitions.enumerated() { rest.charge(partition, to: membership.newcomers) }
-        return rest
+        guard !availableBytes.isEmpty else { return self }
+        var remaining: SpaceBudget = self
+        for (partition, membership) in partitions.enumerated() {
+            remaining.charge(partition, to: membership.addedMembers)
+        }
+        return remaining
     }
 }
 

@@ -13,9 +13,9 @@ struct Zones {
         let paths = names.map { $0.split(separator: "/", maxSplits: Self.maximumDepth - 1) }
         levels = (1...max(1, paths.map(\.count).max() ?? 1)).map { depth in
             var numbers: [ArraySlice<Substring>: Int] = [:]
-            return paths.enumerated().map { position, path in
-                guard !path.isEmpty else { return position }
-                let number = numbers[path.prefix(depth)] ?? position
+            return paths.enumerated().map { nodeIndex, path in
+                guard !path.isEmpty else { return nodeIndex }
+                let number = numbers[path.prefix(depth)] ?? nodeIndex
                 numbers[path.prefix(depth)] = number
                 return number
             }
@@ -48,7 +48,7 @@ struct Zones {
     }
 
     /// The number of zones that the nodes occupy at each level.
-    func counts(_ nodes: [Int]) -> [Int] { levels.map { zone in Set(nodes.map { zone[$0] }).count } }
+    func zoneCounts(_ nodes: [Int]) -> [Int] { levels.map { zone in Set(nodes.map { zone[$0] }).count } }
 
     /// Returns those of `candidates` that have the highest zone overlap with the other `members`, and the value of that
     /// overlap.

@@ -35,8 +35,8 @@ public enum WebUI {
     /// `/` is the index. Paths are compared exactly: no decoding, no dot segments, no directories, so no path reaches
     /// anything but these files. O(number of files).
     public static func asset(path: String) -> Asset? {
-        let wanted = path == "/" ? "/index.html" : path
-        return assets.first { $0.path == wanted }
+        let assetPath = path == "/" ? "/index.html" : path
+        return assets.first { $0.path == assetPath }
     }
 
     private static func contentType(of name: String) -> String {

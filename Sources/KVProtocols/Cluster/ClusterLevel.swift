@@ -22,9 +22,9 @@ public enum ClusterLevel {
     /// partitions.
     public static let verification = 8
     /// The first level at which nodes remember each other's journal positions.
-    package static let journalMarks = 8
+    package static let rollbackDetection = 8
     /// The first level at which idle peer connections carry fewer pings.
-    package static let quietLinks = 8
+    package static let fewerIdlePings = 8
     /// The first level at which the map can have a system partition, which stores the embedded controller's state.
     package static let embeddedController = 8
     /// The first level at which an increment can set the expiry of the key that it creates.
@@ -46,11 +46,11 @@ public enum ClusterLevel {
     package static let certificateDates = 9
     /// The first level at which replicas take a transaction's writes from their copy of the transaction record, so that
     /// the leader sends only a short `apply` message.
-    package static let applyMarkers = 9
+    package static let applyMessages = 9
     /// The first level at which watchers do not see the renewals of sessions.
     package static let silentRenewals = 10
     /// The first level at which a leader can keep the expiry of the value that a put replaces.
-    package static let keptExpiry = 10
+    package static let keepTTL = 10
     /// The first level at which a node accepts full-size pings before a peer's handshake.
     package static let largePings = 10
     /// The highest level that this binary supports.

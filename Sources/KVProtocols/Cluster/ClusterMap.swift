@@ -94,6 +94,7 @@ public struct NodeInfo: Hashable, Sendable, Codable {
     public var address: String
     /// The `host:port` at which peers reach the node.
     public var peerAddress: String
+    /// The random ID of the node's data directory (`NodeIdentity.incarnation`).
     public var incarnation: UInt64
     /// The last boot counter (`NodeIdentity.boot`) that the controller has seen. If the node presents a lower counter,
     /// its data directory has been rolled back.

@@ -20,6 +20,7 @@ public struct Membership: Hashable, Sendable, Codable {
     /// previous set.
     public var previousQuorum: Quorum?
 
+    /// The epoch at which one node joined the partition.
     public struct Joined: Hashable, Sendable, Codable {
         public var node: NodeID
         public var epoch: UInt64
@@ -56,6 +57,7 @@ public struct Membership: Hashable, Sendable, Codable {
         case previousQuorum = "previous_quorum"
     }
 
+    /// Whether a move is in progress, so that every quorum needs both member sets.
     public var isJoint: Bool { previous != nil }
 
     /// Whether a move is in progress that drops members without adding any.
@@ -82,43 +84,43 @@ public struct Membership: Hashable, Sendable, Codable {
 
     /// Whether `available` is a quorum of every active member set. `size` maps a set's size to its quorum size.
     public func isQuorum(_ available: some Sequence<NodeID>, size: (Int) -> Int) -> Bool {
-        func reaches(_ set: [NodeID]) -> Bool {
+        func hasEnoughMembers(_ set: [NodeID]) -> Bool {
             var count = 0
             for node in available where set.contains(node) { count += 1 }
             return count >= size(set.count)
         }
-        return reaches(members) && (previous.map(reaches) ?? true)
+        return hasEnoughMembers(members) && (previous.map(hasEnoughMembers) ?? true)
     }
 
     /// Whether the nodes in `available` are enough to elect a leader and to commit its writes, in every active member
     /// set. `policy` applies if the membership has no quorum sizes of its own.
     public func canWork(with available: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
-        reaches(available, policy: policy) { $0.both(of: $1) }
+        hasEnoughMembers(available, policy: policy) { $0.both(of: $1) }
     }
 
     /// Whether `available` is a read quorum of every active member set.
     public func isReadQuorum(_ available: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
-        reaches(available, policy: policy) { $0.read(of: $1) }
+        hasEnoughMembers(available, policy: policy) { $0.read(of: $1) }
     }
 
     /// Whether `available` is a write quorum of every active member set.
     public func isWriteQuorum(_ available: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
-        reaches(available, policy: policy) { $0.write(of: $1) }
+        hasEnoughMembers(available, policy: policy) { $0.write(of: $1) }
     }
 
     /// Whether `available` intersects every write quorum of every active member set.
     package func intersectsEveryWriteQuorum(_ available: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
-        reaches(available, policy: policy) { $1 - $0.write(of: $1) + 1 }
+        hasEnoughMembers(available, policy: policy) { $1 - $0.write(of: $1) + 1 }
     }
 
-    private func reaches(
+    private func hasEnoughMembers(
         _ available: some Sequence<NodeID>, policy: ReplicationPolicy, _ size: (Quorum, Int) -> Int
     ) -> Bool {
         let available = Set(available)
-        func reaches(_ set: [NodeID], _ quorum: Quorum?) -> Bool {
+        func hasEnoughMembers(_ set: [NodeID], _ quorum: Quorum?) -> Bool {
             set.count(where: available.contains) >= size(quorum ?? policy.quorum, set.count)
         }
-        return reaches(members, quorum) && (previous.map { reaches($0, previousQuorum) } ?? true)
+        return hasEnoughMembers(members, quorum) && (previous.map { hasEnoughMembers($0, previousQuorum) } ?? true)
     }
 }
 
@@ -131,40 +133,40 @@ extension Membership {
     /// exist on only one replica until the move completes.
     /// - Parameters:
     ///   - target: the nodes that should replicate the partition.
-    ///   - wanted: the quorum sizes for `target`; `nil` keeps the quorum sizes of `members`.
-    public func moving(to target: [NodeID], quorum wanted: Quorum? = nil) -> Membership? {
+    ///   - targetQuorum: the quorum sizes for `target`; `nil` keeps the quorum sizes of `members`.
+    public func moving(to target: [NodeID], quorum targetQuorum: Quorum? = nil) -> Membership? {
         let next = epoch + 1
         func joinedEpochs(_ nodes: [NodeID]) -> [Joined] {
             nodes.map { Joined(node: $0, epoch: joinEpoch(of: $0) ?? next) }
         }
         let base = previous ?? members
         let baseQuorum = isJoint ? previousQuorum : quorum
-        if Set(target) == Set(base), wanted == nil || wanted == baseQuorum, baseQuorum != .recovery {
+        if Set(target) == Set(base), targetQuorum == nil || targetQuorum == baseQuorum, baseQuorum != .recovery {
             guard isJoint || target != members else { return nil }
             return Membership(
                 epoch: next, members: target, previous: nil, joined: joinedEpochs(target), quorum: baseQuorum)
         }
-        let newQuorum = wanted ?? quorum
+        let newQuorum = targetQuorum ?? quorum
         guard target != members || newQuorum != quorum else { return nil }
-        let everyone = target + base.filter { !target.contains($0) }
+        let allMembers = target + base.filter { !target.contains($0) }
         return Membership(
-            epoch: next, members: target, previous: base, joined: joinedEpochs(everyone), quorum: newQuorum,
+            epoch: next, members: target, previous: base, joined: joinedEpochs(allMembers), quorum: newQuorum,
             previousQuorum: baseQuorum)
     }
 
     /// The members that the current move adds.
-    package var newcomers: [NodeID] { previous.map { old in members.filter { !old.contains($0) } } ?? [] }
+    package var addedMembers: [NodeID] { previous.map { old in members.filter { !old.contains($0) } } ?? [] }
 
-    /// The next membership after the new members in `full` have run out of disk space; `nil` if the move cannot proceed
-    /// without them.
+    /// The next membership after the new members in `fullNodes` have run out of disk space; `nil` if the move cannot
+    /// proceed without them.
     ///
     /// An ordinary move is reverted. A move that a disaster recovery started cannot be reverted, so it continues with
     /// the remaining members.
-    package func withoutNewcomers(_ full: Set<NodeID>) -> Membership? {
-        guard let previous, let previousQuorum, newcomers.contains(where: full.contains) else { return nil }
+    package func withoutAddedMembers(_ fullNodes: Set<NodeID>) -> Membership? {
+        guard let previous, let previousQuorum, addedMembers.contains(where: fullNodes.contains) else { return nil }
         guard previousQuorum == .recovery else { return moving(to: previous) }
-        let rest: [NodeID] = members.filter { previous.contains($0) || !full.contains($0) }
-        return rest.contains(where: previous.contains) ? moving(to: rest) : nil
+        let remainingMembers: [NodeID] = members.filter { previous.contains($0) || !fullNodes.contains($0) }
+        return remainingMembers.contains(where: previous.contains) ? moving(to: remainingMembers) : nil
     }
 
     /// Returns a membership with the same members and the explicit quorum sizes of `policy`, for a cluster that reaches

@@ -28,12 +28,13 @@ package struct RangeError: Error, Hashable, CustomStringConvertible {
     }
 }
 
+/// The limits for the fields of heartbeats and their replies.
 private enum Limit {
     /// The maximum length of names, addresses and versions, in bytes.
-    static let text: Int = 4_096
-    static let strings: Int = 16
-    static let nodes: Int = 1_024
-    static let replicas: Int = 32
+    static let textBytes: Int = 4_096
+    static let stringCount: Int = 16
+    static let nodeCount: Int = 1_024
+    static let replicaCount: Int = 32
     static let levels: ClosedRange<Int> = ClusterLevel.oldest...1_000
     /// The maximum of a statistic, chosen so that its sum over all nodes and partitions fits in an `Int`.
     static let metric: UInt64 = 1 << 48
@@ -43,27 +44,27 @@ extension Heartbeat {
     /// Validates the ranges of all fields, and returns the heartbeat with its statistics clamped. Call this on every
     /// decoded heartbeat. Statistics are clamped instead of rejected, because they are estimates, and a wrong estimate
     /// must not get a node removed from the cluster. O(size).
-    package func checked() throws(RangeError) -> Heartbeat {
+    package func validated() throws(RangeError) -> Heartbeat {
         try RangeError.require("boot or durable", counters: boot, durable)
         try RangeError.require("map_epoch or pending_fence", counters: mapEpoch, pendingFence)
         try RangeError.require("level", level.map(Limit.levels.contains) ?? true)
         try RangeError.require("weight", weight.map((1...10_000).contains) ?? true)
         let texts: [String?] = [name, address, peerAddress, controlAddress, zone, backend, backendName, version]
-        try RangeError.require("name, address or version", texts.allSatisfy { $0?.utf8.count ?? 0 <= Limit.text })
+        try RangeError.require("name, address or version", texts.allSatisfy { $0?.utf8.count ?? 0 <= Limit.textBytes })
         let lists: [[NodeID]?] = [unreachable, unstable, unnamed, dropped, system?.lagging] + leading.map(\.lagging)
-        try RangeError.require("list of nodes", lists.allSatisfy { $0?.count ?? 0 <= Limit.nodes })
+        try RangeError.require("list of nodes", lists.allSatisfy { $0?.count ?? 0 <= Limit.nodeCount })
         let strings: [[String]] = [
             launch.map { [$0.directory] + ($0.arguments ?? []) } ?? [], dropClaimants ?? [], notes ?? [],
         ]
         try RangeError.require(
             "launch, drop_claimants or notes",
-            strings.allSatisfy { $0.count <= Limit.strings && $0.allSatisfy { $0.utf8.count <= Limit.text } })
+            strings.allSatisfy { $0.count <= Limit.stringCount && $0.allSatisfy { $0.utf8.count <= Limit.textBytes } })
         try RangeError.require("leading", leading.count <= Slot.count)
         try RangeError.require("following", following?.count ?? 0 <= Slot.count)
         for entry in leading + (system.map { [$0] } ?? []) {
             try RangeError.require("leading", counters: entry.ballot.counter, entry.epoch)
         }
-        try holdings?.check()
+        try holdings?.validate()
         return clamped
     }
 
@@ -85,9 +86,9 @@ extension Heartbeat {
             }
         }
         if var traffic {
-            let steps: Int = Traffic.stepMilliseconds.count + 1
-            traffic.reads = traffic.reads.prefix(steps).map(clamp)
-            traffic.writes = traffic.writes.prefix(steps).map(clamp)
+            let bucketCount: Int = Traffic.stepMilliseconds.count + 1
+            traffic.reads = traffic.reads.prefix(bucketCount).map(clamp)
+            traffic.writes = traffic.writes.prefix(bucketCount).map(clamp)
             (traffic.refused, traffic.unknown) = (clamp(traffic.refused), clamp(traffic.unknown))
             result.traffic = traffic
         }
@@ -104,36 +105,36 @@ extension Heartbeat {
 
 extension HeartbeatReply {
     /// Validates the ranges of all fields. Call this on every decoded reply. O(size).
-    package func checked() throws(RangeError) -> HeartbeatReply {
+    package func validated() throws(RangeError) -> HeartbeatReply {
         try RangeError.require("mapEpoch, fence or ballot", counters: mapEpoch, fence, ballot?.counter)
-        try RangeError.require("missedBy", missedBy?.count ?? 0 <= Limit.nodes)
-        try RangeError.require("silent", silent?.count ?? 0 <= Limit.nodes)
-        try map?.check()
+        try RangeError.require("missedBy", missedBy?.count ?? 0 <= Limit.nodeCount)
+        try RangeError.require("silent", silent?.count ?? 0 <= Limit.nodeCount)
+        try map?.validate()
         return self
     }
 }
 
 extension Holdings {
-    fileprivate func check() throws(RangeError) {
+    fileprivate func validate() throws(RangeError) {
         try RangeError.require("holdings", counters: highest)
         // One more for the system partition.
         try RangeError.require("holdings", partitions.count <= Slot.count + 1)
         try RangeError.require("holdings", partitions.allSatisfy(\.membership.isInRange))
-        try map?.check()
+        try map?.validate()
     }
 }
 
 extension ClusterMap {
-    fileprivate func check() throws(RangeError) {
+    fileprivate func validate() throws(RangeError) {
         try RangeError.require("map.epoch", counters: epoch)
         try RangeError.require("map.level", Limit.levels.contains(level))
         try RangeError.require(
             "map.partitions", partitions.count.nonzeroBitCount == 1 && partitions.count <= Slot.count)
         try RangeError.require("map.partitions", partitions.allSatisfy(\.isInRange) && system?.isInRange != false)
-        try RangeError.require("map.nodes", nodes.count <= Limit.nodes && Set(nodes.map(\.id)).count == nodes.count)
+        try RangeError.require("map.nodes", nodes.count <= Limit.nodeCount && Set(nodes.map(\.id)).count == nodes.count)
         try RangeError.require("map.nodes", Set(nodes.map(\.name)).count == nodes.count)
         try RangeError.require("map.nodes", nodes.allSatisfy { $0.boot < CounterRange.limit })
-        try RangeError.require("map.dropped", dropped?.count ?? 0 <= Limit.nodes)
+        try RangeError.require("map.dropped", dropped?.count ?? 0 <= Limit.nodeCount)
     }
 }
 
@@ -143,9 +144,11 @@ extension Membership {
 
     /// Whether all fields are in the ranges that a controller can publish.
     package var isInRange: Bool {
-        func isSet(_ nodes: [NodeID]) -> Bool { nodes.count <= Limit.replicas && Set(nodes).count == nodes.count }
+        func isValidMemberSet(_ nodes: [NodeID]) -> Bool {
+            nodes.count <= Limit.replicaCount && Set(nodes).count == nodes.count
+        }
         let sizes: [Int] = [quorum, previousQuorum].compactMap { $0 }.flatMap { [$0.write, $0.read] }
-        return highestEpoch < CounterRange.limit && isSet(members) && isSet(previous ?? [])
-            && joined.count <= 2 * Limit.replicas && sizes.allSatisfy((1...Quorum.recovery.read).contains)
+        return highestEpoch < CounterRange.limit && isValidMemberSet(members) && isValidMemberSet(previous ?? [])
+            && joined.count <= 2 * Limit.replicaCount && sizes.allSatisfy((1...Quorum.recovery.read).contains)
     }
 }

@@ -16,6 +16,7 @@ package protocol SystemPartition: Sendable {
     func recordDrop(of node: NodeID, by witness: NodeID)
 }
 
+/// The state of the system partition, as one node sees it.
 package struct SystemStatus: Sendable {
     /// One leadership of the system partition.
     package struct Term: Hashable, Sendable {
@@ -35,11 +36,12 @@ package struct SystemStatus: Sendable {
     package var leader: NodeID?
     /// The current term; `nil` unless this node is the leader.
     package var term: Term?
-    package var connected: Set<NodeID> = []
+    package var connectedPeers: Set<NodeID> = []
 
     package init() {}
 
-    package var active: NodeInfo? { leader.flatMap { map?.node($0) } }
+    /// The map's entry for `leader`.
+    package var activeController: NodeInfo? { leader.flatMap { map?.node($0) } }
 }
 
 /// An operation on a record of the system partition. Records are numbered from 0, and requests are never forwarded.
@@ -49,7 +51,7 @@ package enum SystemRequest: Sendable {
     /// Reads this replica, whose record may be stale or uncommitted.
     case readLocally(Int)
     /// Compare-and-swap: writes the value to the numbered record only if the record has this version.
-    case swap(Int, [UInt8], Version)
+    case compareAndSwap(Int, [UInt8], Version)
     /// Writes the record if it is absent and this node leads under this ballot. A recovery makes all records absent
     /// again, so absence alone would not fence an old controller.
     case create(Int, [UInt8], Ballot)

@@ -35,23 +35,24 @@ package struct DurationHistogram: Hashable, Sendable {
 
     /// The durations that were recorded after `earlier`, which must be an earlier copy of this histogram.
     package func since(_ earlier: DurationHistogram) -> DurationHistogram {
-        var rest = self
-        for (index, count) in zip(buckets.indices, earlier.buckets) { rest.buckets[index] &-= count }
-        rest.sum &-= earlier.sum
-        return rest
+        var difference = self
+        for (index, count) in zip(buckets.indices, earlier.buckets) { difference.buckets[index] &-= count }
+        difference.sum &-= earlier.sum
+        return difference
     }
 
     /// Estimates a quantile, where `fraction` is above 0 and at most 1. Like Prometheus' `histogram_quantile`, it
     /// interpolates within a bucket and never exceeds the last bound. `nil` if the histogram is empty.
     package func quantile(_ fraction: Double) -> UInt64? {
         let rank = fraction * Double(count)
-        var seen = 0.0
-        for (index, number) in buckets.enumerated() where number > 0 {
-            defer { seen += Double(number) }
-            guard seen + Double(number) >= rank else { continue }
+        var cumulativeCount = 0.0
+        for (index, bucketCount) in buckets.enumerated() where bucketCount > 0 {
+            defer { cumulativeCount += Double(bucketCount) }
+            guard cumulativeCount + Double(bucketCount) >= rank else { continue }
             guard index < bounds.count else { return bounds.last }
             let lower = index == 0 ? 0 : bounds[index - 1]
-            return lower + UInt64((Double(bounds[index] - lower) * (rank - seen) / Double(number)).rounded())
+            return lower
+                + UInt64((Double(bounds[index] - lower) * (rank - cumulativeCount) / Double(bucketCount)).rounded())
         }
         return nil
     }

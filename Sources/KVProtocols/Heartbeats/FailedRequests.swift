@@ -29,6 +29,7 @@ package struct FailedRequests: Hashable, Sendable, Codable {
 
     package var isWrite: Bool
     package var cause: Cause
+    /// The node that `cause` refers to.
     package var node: NodeID
     /// The partitions with a recent failure. If empty, the series has ended, but another node's series may continue it.
     package var partitions: [PartitionID]

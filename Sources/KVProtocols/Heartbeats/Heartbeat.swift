@@ -6,7 +6,9 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     public var node: NodeID
     /// The cluster ID; 0 until the node belongs to a cluster.
     public var cluster: UInt64
+    /// The random ID of the node's data directory (`NodeIdentity.incarnation`).
     public var incarnation: UInt64
+    /// The number of times that a process has opened the data directory (`NodeIdentity.boot`).
     public var boot: UInt64
     /// The highest journal position that is known to be durable. The position only increases, so a lower value than the
     /// controller has already seen from this node reveals a rolled-back data directory, even without a restart.
@@ -21,6 +23,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     public var bytesOnDisk: UInt64
     /// The partitions that this node leads.
     public var leading: [Leading]
+    /// The release of the node's binary.
     public var version: String
     /// The node's share of replicas relative to other nodes. Defaults to 100 if absent.
     public var weight: Int?
@@ -99,9 +102,11 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var isServing: Bool?
     /// The value of `boot` when one of the node's partitions last had a leader.
     package var servedBoot: UInt64?
+    /// The node's evidence that a recovery has dropped it, if any.
     package var leftBehind: LeftBehind?
     /// The names of nodes that claim to have dropped this node, but are not trusted.
     package var dropClaimants: [String]?
+    /// The node's data directory and command line.
     package var launch: NodeLaunch?
     /// A query whether a rolling restart may continue. Present until the node's `/readyz/rollout` probe succeeds.
     package var rollout: Rollout?
@@ -149,6 +154,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         }
     }
 
+    /// The state of one partition that the node leads.
     public struct Leading: Hashable, Sendable, Codable {
         public var partition: PartitionID
         public var ballot: Ballot
@@ -268,6 +274,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
 
 /// The controller's response to a heartbeat.
 public struct HeartbeatReply: Hashable, Sendable, Codable {
+    /// Whether the controller accepts the node.
     public enum Verdict: String, Hashable, Sendable, Codable {
         /// The node may continue, and adopts `map` if there is one.
         case welcome

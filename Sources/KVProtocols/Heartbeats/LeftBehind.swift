@@ -20,7 +20,7 @@ package struct LeftBehind: Hashable, Sendable, Codable {
     /// Whether the evidence still applies. It expires when the node gets a new ID, when the witness is no longer a
     /// member, or when the node has taken part in a recovery. The evidence is never deleted, so a crash cannot leave it
     /// partly cleared.
-    package func holds(for node: NodeID, map: ClusterMap?, fence: UInt64) -> Bool {
+    package func applies(for node: NodeID, map: ClusterMap?, fence: UInt64) -> Bool {
         guard let map, node == self.node else { return false }
         let hasRecovered = fence > mapEpoch && map.epoch >= fence
         return !hasRecovered && witness.map { map.node($0) != nil } ?? true
@@ -67,7 +67,7 @@ extension ClusterMap {
     /// Whether to trust a heartbeat's claim that a recovery has dropped a node of this map. The sender must be a member
     /// at its known address, because a process at another address may be running on a copy of a member's directory, as
     /// when an operator rehearses a restore.
-    package func isWitness(_ heartbeat: Heartbeat) -> Bool {
+    package func isTrustedWitness(_ heartbeat: Heartbeat) -> Bool {
         guard let member = node(heartbeat.node), heartbeat.cluster == cluster else { return false }
         return member.name == heartbeat.name && member.peerAddress == heartbeat.peerAddress
             && heartbeat.credential.standing(among: nodes).permits(.participate)

@@ -11,7 +11,9 @@ package struct NodeCondition: Hashable, Sendable, Codable {
         package static let flushStalled = Code(rawValue: "flush_stalled")
         /// The node's event loop does not respond, typically because a backend read hangs.
         package static let eventLoopBlocked = Code(rawValue: "event_loop_blocked")
+        /// The node cannot reach any peer.
         package static let isolated = Code(rawValue: "isolated")
+        /// At least one of the node's replicas is quarantined as corrupt.
         package static let replicaQuarantined = Code(rawValue: "replica_quarantined")
         /// The node will discard its entire backend as soon as its peers have all the data.
         package static let backendCorrupt = Code(rawValue: "backend_corrupt")
@@ -19,7 +21,7 @@ package struct NodeCondition: Hashable, Sendable, Codable {
         /// heartbeats carry this code.
         package static let rolledBack = Code(rawValue: "rolled_back")
 
-        package static let known = [
+        package static let exportedAsMetrics = [
             diskStalled, flushStalled, eventLoopBlocked, isolated, replicaQuarantined, backendCorrupt,
         ]
     }
@@ -45,6 +47,7 @@ package struct NodeCondition: Hashable, Sendable, Codable {
 package struct CorruptionReport: Hashable, Sendable, Codable {
     /// The partitions whose replica on this node is currently quarantined as corrupt.
     package var quarantined: Set<PartitionID>
+    /// The number of times that a replica was quarantined.
     package var quarantines: UInt64
     /// The number of verified reads in which two replicas disagreed.
     package var mismatches: UInt64

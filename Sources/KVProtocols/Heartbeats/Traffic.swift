@@ -7,6 +7,7 @@ public struct Traffic: Hashable, Sendable, Codable {
     /// The number of successful reads in each latency bucket. `writes` counts the successful writes in the same way.
     public var reads = [UInt64](repeating: 0, count: Traffic.stepMilliseconds.count + 1)
     public var writes = [UInt64](repeating: 0, count: Traffic.stepMilliseconds.count + 1)
+    /// The number of requests that were rejected, and so had no effect.
     public var refused: UInt64 = 0
     /// The number of writes with an unknown outcome, which may take effect now, later or never.
     public var unknown: UInt64 = 0

@@ -10,7 +10,7 @@ public struct Key: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// A hash of the bytes, cached because a key passes through many hash tables. A client can construct two keys with
     /// the same hash, so the hash must not be used in place of the key. However, a client cannot construct enough
     /// collisions to slow down a table.
-    package let code: UInt64
+    package let cachedHash: UInt64
 
     /// Creates a key after checking that the bytes have a valid length, are UTF-8 and contain no NUL.
     /// - Throws: a `KeyError` that identifies the violated rule.
@@ -32,15 +32,17 @@ public struct Key: Hashable, Comparable, Sendable, CustomStringConvertible {
         self.bytes = bytes
         var hash = SipHash(key0: 0, key1: 0)
         hash.absorb(bytes)
-        code = hash.finish()
+        cachedHash = hash.finish()
     }
 
-    public func hash(into hasher: inout Hasher) { hasher.combine(code) }
+    public func hash(into hasher: inout Hasher) { hasher.combine(cachedHash) }
 
-    /// The hash that `Dictionary` and `Set` use. The default implementation would hash `code` a second time.
-    public func _rawHashValue(seed: Int) -> Int { tableHash(of: code, seed: seed) }
+    /// The hash that `Dictionary` and `Set` use. The default implementation would hash `cachedHash` a second time.
+    public func _rawHashValue(seed: Int) -> Int { tableHash(of: cachedHash, seed: seed) }
 
-    public static func == (left: Key, right: Key) -> Bool { left.code == right.code && left.bytes == right.bytes }
+    public static func == (left: Key, right: Key) -> Bool {
+        left.cachedHash == right.cachedHash && left.bytes == right.bytes
+    }
 
     public static func < (left: Key, right: Key) -> Bool {
         left.bytes.withUnsafeBytes { left in
@@ -50,15 +52,15 @@ public struct Key: Hashable, Comparable, Sendable, CustomStringConvertible {
 
     /// Compares eight bytes at a time, because this is the inner loop of every sort and merge.
     private static func precedes(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Bool {
-        let common = min(left.count, right.count)
+        let commonLength = min(left.count, right.count)
         var offset = 0
-        while common - offset >= 8 {
+        while commonLength - offset >= 8 {
             let first = UInt64(bigEndian: left.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
             let second = UInt64(bigEndian: right.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
             if first != second { return first < second }
             offset += 8
         }
-        while offset < common {
+        while offset < commonLength {
             if left[offset] != right[offset] { return left[offset] < right[offset] }
             offset += 1
         }
@@ -99,7 +101,7 @@ public enum KeyError: Error, Hashable, Sendable, CustomStringConvertible {
 
 /// Whether the bytes are valid UTF-8. ASCII, the usual case, is recognised without decoding.
 package func isUTF8(_ bytes: [UInt8]) -> Bool {
-    var high: UInt8 = 0
-    for byte in bytes { high |= byte }
-    return high < 0x80 || String(validating: bytes, as: UTF8.self) != nil
+    var combinedBits: UInt8 = 0
+    for byte in bytes { combinedBits |= byte }
+    return combinedBits < 0x80 || String(validating: bytes, as: UTF8.self) != nil
 }

@@ -28,9 +28,9 @@ public struct PartitionDigest: Hashable, Sendable, Codable {
     /// O(key length).
     public mutating func update(_ key: Key, from old: Version?, to new: Version?, seed: UInt64) {
         let bucket = PartitionDigest.bucket(of: key)
-        let start = PartitionDigest.start(key, seed: seed)
-        let removed: UInt64 = old.map { PartitionDigest.finish(start, $0) } ?? 0
-        let added: UInt64 = new.map { PartitionDigest.finish(start, $0) } ?? 0
+        let keyHash = PartitionDigest.hashKey(key, seed: seed)
+        let removed: UInt64 = old.map { PartitionDigest.finishHash(keyHash, $0) } ?? 0
+        let added: UInt64 = new.map { PartitionDigest.finishHash(keyHash, $0) } ?? 0
         buckets[bucket] &+= added &- removed
     }
 
@@ -44,17 +44,17 @@ public struct PartitionDigest: Hashable, Sendable, Codable {
     }
 
     public static func hash(_ key: Key, _ version: Version, seed: UInt64) -> UInt64 {
-        finish(start(key, seed: seed), version)
+        finishHash(hashKey(key, seed: seed), version)
     }
 
-    private static func start(_ key: Key, seed: UInt64) -> SipHash {
+    private static func hashKey(_ key: Key, seed: UInt64) -> SipHash {
         var hash = SipHash(key0: seed, key1: 0x6b76_2d64_6967_6573)
         hash.absorb(key.bytes)
         return hash
     }
 
-    private static func finish(_ start: SipHash, _ version: Version) -> UInt64 {
-        var hash: SipHash = start
+    private static func finishHash(_ keyHash: SipHash, _ version: Version) -> UInt64 {
+        var hash: SipHash = keyHash
         hash.absorb(version.ballot.counter)
         hash.absorb(UInt64(version.ballot.node.rawValue))
         hash.absorb(version.sequence)

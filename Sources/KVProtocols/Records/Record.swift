@@ -36,14 +36,14 @@ public struct Record: Hashable, Sendable {
     /// five numbers are the ballot's counter, the ballot's node, the sequence, the expiry, and
     /// `2 * keyLength + (isTombstone ? 1 : 0)`.
     public static func checksum(key: Key, version: Version, value: [UInt8]?, expiresAt: UInt64) -> UInt32 {
-        var crc = key.bytes.withUnsafeBytes { checksumOfHead($0, version, isTombstone: value == nil, expiresAt) }
+        var crc = key.bytes.withUnsafeBytes { checksumBeforeValue($0, version, isTombstone: value == nil, expiresAt) }
         if let value { crc.update(value) }
         return crc.value
     }
 
     /// The checksum state after all fields that precede the value.
     @inline(__always)
-    fileprivate static func checksumOfHead(
+    fileprivate static func checksumBeforeValue(
         _ key: UnsafeRawBufferPointer, _ version: Version, isTombstone: Bool, _ expiresAt: UInt64
     ) -> CRC32C {
         var crc = CRC32C()
@@ -133,7 +133,7 @@ public struct RecordHeader: Hashable, Sendable {
     /// Like `verifiedRecord(of:value:)` with a `Key`, for a backend that already has the key as raw bytes. It avoids
     /// reference counting on the key's array.
     public func verifiedRecord(of key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) -> Record? {
-        var crc = Record.checksumOfHead(key, version, isTombstone: isTombstone, expiresAt)
+        var crc = Record.checksumBeforeValue(key, version, isTombstone: isTombstone, expiresAt)
         guard !isTombstone else { return crc.value == checksum ? record(value: []) : nil }
         guard value.count > RecordHeader.singlePassThreshold else {
             // Copying a buffer into an array costs a third as much as filling the array in a closure, which looks up

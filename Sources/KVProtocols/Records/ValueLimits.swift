@@ -3,8 +3,9 @@
 /// Redis listeners can have a higher limit than HTTP. A restore or import writes Redis records over HTTP, possibly
 /// through a node without a listener, so the higher limit applies to every key that has the form of a Redis record.
 package struct ValueLimits: Hashable, Sendable {
-    package static let standard: ValueLimits = ValueLimits(ordinary: 1 << 20, redis: 8 << 20)
+    package static let defaults: ValueLimits = ValueLimits(ordinary: 1 << 20, redis: 8 << 20)
 
+    /// The limit for all keys other than Redis records.
     package let ordinary: Int
     /// The limit for Redis records, which is at least `ordinary`.
     package let redis: Int
@@ -29,10 +30,10 @@ package struct ValueLimits: Hashable, Sendable {
             $0 &- 0x30 < 10 || $0 &- 0x61 < 26 || $0 == UInt8(ascii: "_") || $0 == UInt8(ascii: "-")
         }
         guard 1...32 ~= name.count, key[name.endIndex...].first == UInt8(ascii: "}") else { return false }
-        let rest: ArraySlice<UInt8> = key[(name.endIndex + 1)...]
-        let space: ArraySlice<UInt8> = rest.prefix { $0 &- 0x30 < 10 || $0 &- 0x61 < 6 }
-        guard !space.isEmpty else { return rest.first == UInt8(ascii: "!") }
-        guard rest[space.endIndex...].first == UInt8(ascii: "/") else { return false }
+        let afterTag: ArraySlice<UInt8> = key[(name.endIndex + 1)...]
+        let space: ArraySlice<UInt8> = afterTag.prefix { $0 &- 0x30 < 10 || $0 &- 0x61 < 6 }
+        guard !space.isEmpty else { return afterTag.first == UInt8(ascii: "!") }
+        guard afterTag[space.endIndex...].first == UInt8(ascii: "/") else { return false }
         return space.count == 16 || UInt8(String(decoding: space, as: UTF8.self)).map { $0 < 16 } == true
     }
 }

@@ -53,13 +53,14 @@ package struct AuditRecord: Hashable, Sendable, Codable {
 
     /// The record with its text fields truncated to `maximumLength`.
     package var truncated: AuditRecord {
-        func cut(_ text: String) -> String {
+        func truncate(_ text: String) -> String {
             guard text.unicodeScalars.count > Self.maximumLength else { return text }
             return String(String.UnicodeScalarView(text.unicodeScalars.prefix(Self.maximumLength - 1))) + "…"
         }
         return AuditRecord(
-            id: cut(id), timeMs: timeMs, action: cut(action), target: cut(target), token: token.map(cut),
-            client: cut(client), via: via.map(cut), outcome: cut(outcome))
+            id: truncate(id), timeMs: timeMs, action: truncate(action), target: truncate(target),
+            token: token.map(truncate),
+            client: truncate(client), via: via.map(truncate), outcome: truncate(outcome))
     }
 }
 

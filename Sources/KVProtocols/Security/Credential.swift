@@ -2,13 +2,14 @@
 /// also signed the certificates of removed nodes and unused invitations. The holder's `Standing` therefore determines
 /// its permissions.
 package struct Credential: Hashable, Sendable {
+    /// The names in the certificate.
     package let names: [String]
     /// When the certificate became valid, in seconds since 1970; `nil` without TLS.
-    package let start: Int?
+    package let validFrom: Int?
 
-    package init(names: [String], start: Int?) {
+    package init(names: [String], validFrom: Int?) {
         self.names = names
-        self.start = start
+        self.validFrom = validFrom
     }
 
     /// Determines how far the certificate's holder is trusted. HTTP ports, peer links, the controller and recovery all
@@ -17,9 +18,9 @@ package struct Credential: Hashable, Sendable {
     ///   - members: the nodes in the receiver's cluster map; empty if the receiver has no map.
     ///   - otherwise: returns the `Standing` of a name that is not in `members`, if the receiver has other information.
     package func standing(among members: [NodeInfo], otherwise: (String) -> Standing = { _ in .unknown }) -> Standing {
-        let own: [NodeInfo] = members.filter { names.contains($0.name) }
-        guard own.allSatisfy({ start ?? .max >= $0.certifiedSince ?? .min }) else { return .superseded }
-        return own.isEmpty ? names.map(otherwise).max() ?? .unknown : .member
+        let namedMembers: [NodeInfo] = members.filter { names.contains($0.name) }
+        guard namedMembers.allSatisfy({ validFrom ?? .max >= $0.certifiedSince ?? .min }) else { return .superseded }
+        return namedMembers.isEmpty ? names.map(otherwise).max() ?? .unknown : .member
     }
 }
 
@@ -39,7 +40,7 @@ package enum Standing: Comparable, Sendable {
     package enum Action: Sendable {
         /// Send heartbeats and request to join. The receiver's map may be outdated, so a returning member must be able
         /// to rejoin with only this permission.
-        case apply
+        case requestAdmission
         /// Be trusted when reporting the cluster's state and the controller's address.
         case reportState
         /// Read keys, open peer links, change tokens, and specify the original client of a forwarded request.
@@ -48,7 +49,7 @@ package enum Standing: Comparable, Sendable {
 
     package func permits(_ action: Action) -> Bool {
         switch action {
-        case .apply: self > .superseded
+        case .requestAdmission: self > .superseded
         case .reportState: self >= .configured
         case .participate: self == .member
         }
@@ -57,5 +58,5 @@ package enum Standing: Comparable, Sendable {
 
 extension Heartbeat {
     /// The sender's credential. The HTTP endpoint has verified that the sender's certificate contains `name`.
-    package var credential: Credential { Credential(names: [name], start: certificateStart) }
+    package var credential: Credential { Credential(names: [name], validFrom: certificateStart) }
 }

@@ -30,8 +30,8 @@ package struct TokenLedger: Hashable, Sendable, Codable {
         }
     }
 
-    /// The maximum `size` of the ledger that the controller stores: about 3,000 tokens or 27,000 revocations.
-    package static let maximumSize = 512 << 10
+    /// The maximum `encodedBytes` of the ledger that the controller stores: about 3,000 tokens or 27,000 revocations.
+    package static let maximumEncodedBytes = 512 << 10
 
     /// The valid tokens, sorted by name.
     package let tokens: [Token]
@@ -49,7 +49,7 @@ package struct TokenLedger: Hashable, Sendable, Codable {
         let lines = self.tokens.map {
             "\($0.name) \($0.sha256) \($0.rights) \($0.revision) \($0.prefix.utf8.count) \($0.prefix)"
         }
-        digest = String(SHA256.hexadecimal(Array((lines + self.revoked).joined(separator: "\n").utf8)).prefix(32))
+        digest = String(SHA256.hexDigest(Array((lines + self.revoked).joined(separator: "\n").utf8)).prefix(32))
     }
 
     private enum CodingKeys: String, CodingKey { case tokens, revoked }
@@ -62,13 +62,13 @@ package struct TokenLedger: Hashable, Sendable, Codable {
     }
 
     /// An upper bound on the size of the entries as JSON, in bytes. A revocation always reduces the size.
-    package var size: Int {
+    package var encodedBytes: Int {
         let texts = tokens.flatMap { [$0.name, $0.sha256, $0.rights] } + revoked
-        var size = 0
-        for text in texts { size += text.utf8.count + 3 }
+        var encodedBytes = 0
+        for text in texts { encodedBytes += text.utf8.count + 3 }
         // JSON needs up to six bytes for an escaped character.
-        for token in tokens { size += 64 + 6 * token.prefix.utf8.count }
-        return size
+        for token in tokens { encodedBytes += 64 + 6 * token.prefix.utf8.count }
+        return encodedBytes
     }
 
     package func merging(_ other: TokenLedger?) -> TokenLedger {

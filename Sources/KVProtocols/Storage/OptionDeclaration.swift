@@ -69,7 +69,7 @@ public struct OptionDeclaration: Hashable, Sendable {
     /// Converts a string with a unit to a number, if this is an integer option whose name marks it as a size or a
     /// duration. Returns any other value unchanged.
     package func convertingUnit(of value: OptionValue) -> OptionValue {
-        guard case .integer = kind, let text = value.string, let amount = Quantity(ofSetting: name)?.amount(text) else {
+        guard case .integer = kind, let text = value.string, let amount = Quantity(ofSetting: name)?.parse(text) else {
             return value
         }
         return .integer(amount)

@@ -26,7 +26,7 @@ extension StorageOperation {
             try key.validateLength()
             let length = record.value?.count ?? 0
             guard length <= maximumValueLength else {
-                throw StorageOperation.tooLong(length, maximumValueLength)
+                throw StorageOperation.valueTooLongError(length, maximumValueLength)
             }
         case .purge(let partition, let key):
             try partition.validate(partitions: partitions)
@@ -45,7 +45,7 @@ extension StorageOperation {
     }
 
     @inline(never)
-    private static func tooLong(_ length: Int, _ maximum: Int) -> StorageError {
+    private static func valueTooLongError(_ length: Int, _ maximum: Int) -> StorageError {
         StorageError(.invalid, "a value has \(length) bytes; this backend stores at most \(maximum)")
     }
 }
@@ -70,11 +70,11 @@ extension PartitionID {
     /// - Throws: `.invalid` unless the number is less than `partitions`.
     @inline(__always)
     public func validate(partitions: Int) throws(StorageError) {
-        guard Int(rawValue) < partitions else { throw PartitionID.missing(rawValue, partitions) }
+        guard Int(rawValue) < partitions else { throw PartitionID.unknownPartitionError(rawValue, partitions) }
     }
 
     @inline(never)
-    private static func missing(_ number: UInt16, _ partitions: Int) -> StorageError {
+    private static func unknownPartitionError(_ number: UInt16, _ partitions: Int) -> StorageError {
         StorageError(
             .invalid, "there is no partition \(number): the partition count of this data directory is \(partitions)")
     }
@@ -83,11 +83,11 @@ extension PartitionID {
 extension Key {
     @inline(__always)
     fileprivate func validateLength() throws(StorageError) {
-        guard 1...Key.maximumLength ~= bytes.count else { throw Key.illegal(length: bytes.count) }
+        guard 1...Key.maximumLength ~= bytes.count else { throw Key.invalidKeyError(length: bytes.count) }
     }
 
     @inline(never)
-    private static func illegal(length: Int) -> StorageError {
+    private static func invalidKeyError(length: Int) -> StorageError {
         StorageError(.invalid, "a key has \(length) bytes; use 1 to \(Key.maximumLength)")
     }
 }

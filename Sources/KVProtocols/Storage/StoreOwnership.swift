@@ -11,7 +11,7 @@ package struct StoreOwnership {
         package let owner: UInt64?
         /// Whether a node or controller has run on the store. `false` if the store was only the target of an unfinished
         /// copy.
-        package let hasServed: Bool
+        package let hasBeenUsed: Bool
         package let isEmpty: Bool
     }
 
@@ -20,7 +20,9 @@ package struct StoreOwnership {
     package static let checkpointName: String = "storage_checkpoint"
     package static let controllerStateName: String = "controller_state"
     private static let ownerName: String = "storage_owner"
+    /// The metadata name of the record that holds the latest claimant's identity. See `claim`.
     private static let arrivalName: String = "storage_claim_arrival"
+    /// The metadata name of the record that a claimant sets to exclude later claimants. See `claim`.
     private static let doorName: String = "storage_claim_door"
 
     private let backend: any StorageBackend
@@ -33,19 +35,19 @@ package struct StoreOwnership {
 
     /// Inspects the store without writing to it. Cost: a few lookups, and one short scan of each partition if the store
     /// records no owner.
-    package func content() throws(StorageError) -> Content {
+    package func inspect() throws(StorageError) -> Content {
         if let checkpoint = try backend.metadata(.node, Self.checkpointName) {
-            return Content(owner: try Self.identity(in: checkpoint.dropFirst(9)), hasServed: true, isEmpty: false)
+            return Content(owner: try Self.identity(in: checkpoint.dropFirst(9)), hasBeenUsed: true, isEmpty: false)
         }
-        let owner: UInt64? = try identity(named: Self.ownerName)
-        let hasServed: Bool = try backend.metadata(.node, Self.controllerStateName) != nil
-        let door: UInt64? = try identity(named: Self.doorName)
-        var isEmpty: Bool = owner == nil && !hasServed && door == nil
+        let owner: UInt64? = try readIdentity(named: Self.ownerName)
+        let hasBeenUsed: Bool = try backend.metadata(.node, Self.controllerStateName) != nil
+        let door: UInt64? = try readIdentity(named: Self.doorName)
+        var isEmpty: Bool = owner == nil && !hasBeenUsed && door == nil
         for number in 0..<partitions where isEmpty {
             let request = ScanRequest(partition: PartitionID(UInt16(number)), limit: 1, values: false)
             isEmpty = try backend.scan(request).entries.isEmpty
         }
-        return Content(owner: owner, hasServed: hasServed, isEmpty: isEmpty)
+        return Content(owner: owner, hasBeenUsed: hasBeenUsed, isEmpty: isEmpty)
     }
 
     /// Checks that the caller may write to the store. Writes nothing.
@@ -56,17 +58,17 @@ package struct StoreOwnership {
     /// - Throws: `.foreign`, with a message that gives the fix, or the backend's errors.
     @discardableResult
     package func check(for identity: UInt64?, adoptsData: Bool = false) throws(StorageError) -> Content {
-        let found: Content = try content()
+        let found: Content = try inspect()
         guard let identity else {
-            guard found.isEmpty else { throw Self.notEmpty }
+            guard found.isEmpty else { throw Self.notEmptyError }
             return found
         }
         if let owner = found.owner {
-            guard owner == identity else { throw Self.foreign }
-        } else if let door = try self.identity(named: Self.doorName) {
-            guard door == identity else { throw Self.contested }
+            guard owner == identity else { throw Self.otherOwnerError }
+        } else if let door = try self.readIdentity(named: Self.doorName) {
+            guard door == identity else { throw Self.concurrentClaimError }
         } else if !found.isEmpty, !adoptsData {
-            throw Self.notEmpty
+            throw Self.notEmptyError
         }
         return found
     }
@@ -80,16 +82,16 @@ package struct StoreOwnership {
     package func claim(for identity: UInt64, adoptsData: Bool = false) throws(StorageError) {
         guard try check(for: identity, adoptsData: adoptsData).owner == nil else { return }
         // If a crash interrupted this claim after the door record was set, resume at the final check.
-        if try self.identity(named: Self.doorName) != identity {
+        if try self.readIdentity(named: Self.doorName) != identity {
             try write(identity, to: Self.arrivalName)
-            guard try self.identity(named: Self.doorName) == nil else { throw Self.contested }
+            guard try self.readIdentity(named: Self.doorName) == nil else { throw Self.concurrentClaimError }
             try write(identity, to: Self.doorName)
         }
-        guard let lastArrival = try self.identity(named: Self.arrivalName) else {
+        guard let lastArrival = try self.readIdentity(named: Self.arrivalName) else {
             throw StorageError(
                 .damaged, "the backend's metadata differs from what was written; test it with `kv backend verify`")
         }
-        guard lastArrival == identity else { throw Self.contested }
+        guard lastArrival == identity else { throw Self.concurrentClaimError }
         try write(identity, to: Self.ownerName)
     }
 
@@ -97,7 +99,7 @@ package struct StoreOwnership {
         try backend.apply([.metadata(.node, name, withUnsafeBytes(of: identity.littleEndian) { Array($0) })])
     }
 
-    private func identity(named name: String) throws(StorageError) -> UInt64? {
+    private func readIdentity(named name: String) throws(StorageError) -> UInt64? {
         guard let bytes = try backend.metadata(.node, name) else { return nil }
         return try Self.identity(in: bytes[...])
     }
@@ -107,7 +109,7 @@ package struct StoreOwnership {
         return bytes.prefix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) }
     }
 
-    package static let foreign = StorageError(
+    package static let otherOwnerError = StorageError(
         .foreign,
         """
         the backend's store belongs to another data directory. If another node uses it, change this backend's options \
@@ -116,14 +118,14 @@ package struct StoreOwnership {
         other replicas are complete
         """)
 
-    package static let notEmpty = StorageError(
+    package static let notEmptyError = StorageError(
         .foreign,
         """
         the backend's options name a store that already has data, and it was left unchanged. Name an empty store, \
         such as a new table, or delete the store's content if no node needs it
         """)
 
-    private static let contested = StorageError(
+    private static let concurrentClaimError = StorageError(
         .foreign,
         """
         another node has started on the backend's store at the same time. Change the backend's options to give each \

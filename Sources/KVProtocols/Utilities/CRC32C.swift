@@ -39,20 +39,20 @@ public struct CRC32C: Sendable {
         precondition(target.count >= bytes.count, "the buffer is too small for \(bytes.count) bytes")
         #if arch(x86_64)
         if bytes.count >= CRC32C.minimumFoldLength, CRC32C.supportsFolding, let start = bytes.baseAddress,
-            let end = target.baseAddress
+            let destination = target.baseAddress
         {
             let source = start.assumingMemoryBound(to: UInt8.self)
-            state = kv_crc32c_fold(state, source, end.assumingMemoryBound(to: UInt8.self), bytes.count)
+            state = kv_crc32c_fold(state, source, destination.assumingMemoryBound(to: UInt8.self), bytes.count)
             return
         }
         #endif
-        var done = 0
-        while done < bytes.count {
-            let end = min(done + CRC32C.copyChunkBytes, bytes.count)
-            let part = UnsafeMutableRawBufferPointer(rebasing: target[done..<end])
-            part.copyMemory(from: UnsafeRawBufferPointer(rebasing: bytes[done..<end]))
+        var copiedBytes = 0
+        while copiedBytes < bytes.count {
+            let end = min(copiedBytes + CRC32C.copyChunkBytes, bytes.count)
+            let part = UnsafeMutableRawBufferPointer(rebasing: target[copiedBytes..<end])
+            part.copyMemory(from: UnsafeRawBufferPointer(rebasing: bytes[copiedBytes..<end]))
             state = CRC32C.updateInLanes(state, UnsafeRawBufferPointer(part))
-            done = end
+            copiedBytes = end
         }
     }
 
@@ -90,10 +90,12 @@ public struct CRC32C: Sendable {
     /// short lanes. Table k maps byte k of a state to its value after a lane of zeros. `nil` if the CPU lacks the CRC
     /// instruction.
     private static let laneTables: [UInt32]? =
-        kv_crc32c_exists() == 0 ? nil : tables(lane: Int(KV_CRC32C_LONG_LANE)) + tables(lane: Int(KV_CRC32C_SHORT_LANE))
+        kv_crc32c_exists() == 0
+        ? nil
+        : makeLaneTables(laneLength: Int(KV_CRC32C_LONG_LANE)) + makeLaneTables(laneLength: Int(KV_CRC32C_SHORT_LANE))
 
-    private static func tables(lane: Int) -> [UInt32] {
-        let zeros = [UInt8](repeating: 0, count: lane)
+    private static func makeLaneTables(laneLength: Int) -> [UInt32] {
+        let zeros = [UInt8](repeating: 0, count: laneLength)
         let bits: [UInt32] = (0..<32).map { bit in zeros.withUnsafeBytes { updateWithTables(1 << UInt32(bit), $0) } }
         return (0..<4 * 256).map { index in
             (0..<8).reduce(0) { index >> $1 & 1 != 0 ? $0 ^ bits[index / 256 * 8 + $1] : $0 }
@@ -110,7 +112,7 @@ public struct CRC32C: Sendable {
             var offset = 0
             while bytes.count - offset >= 8 {
                 let word = UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
-                crc = step(crc, word, tables)
+                crc = updateWithWord(crc, word, tables)
                 offset += 8
             }
             while offset < bytes.count {
@@ -122,7 +124,7 @@ public struct CRC32C: Sendable {
     }
 
     @inline(__always)
-    private static func step(_ crc: UInt32, _ word: UInt64, _ tables: UnsafeBufferPointer<UInt32>) -> UInt32 {
+    private static func updateWithWord(_ crc: UInt32, _ word: UInt64, _ tables: UnsafeBufferPointer<UInt32>) -> UInt32 {
         let mixed = word ^ UInt64(crc)
         var result: UInt32 = 0
         for lane in 0..<8 {

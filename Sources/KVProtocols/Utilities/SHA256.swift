@@ -17,7 +17,7 @@ package enum SHA256 {
         for shift in stride(from: UInt64(56), through: 0, by: -8) {
             padded.append(UInt8(truncatingIfNeeded: bits >> shift))
         }
-        var state = initial
+        var state = initialState
         padded.withUnsafeBytes { blocks in
             constants.withUnsafeBufferPointer { constants in
                 withUnsafeTemporaryAllocation(of: UInt32.self, capacity: 64) { schedule in
@@ -40,7 +40,7 @@ package enum SHA256 {
     }
 
     /// Returns the digest as 64 lowercase hexadecimal digits.
-    package static func hexadecimal(_ message: [UInt8]) -> String {
+    package static func hexDigest(_ message: [UInt8]) -> String {
         let digits = Array("0123456789abcdef".utf8)
         return String(
             decoding: digest(message).flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 0xF)]] }, as: UTF8.self)
@@ -53,23 +53,23 @@ package enum SHA256 {
         _ constants: UnsafeBufferPointer<UInt32>
     ) {
         for index in 16..<64 {
-            let early = schedule[index - 15]
-            let late = schedule[index - 2]
-            let small0 = rotate(early, 7) ^ rotate(early, 18) ^ early >> 3
-            let small1 = rotate(late, 17) ^ rotate(late, 19) ^ late >> 10
-            schedule[index] = schedule[index - 16] &+ small0 &+ schedule[index - 7] &+ small1
+            let word15 = schedule[index - 15]
+            let word2 = schedule[index - 2]
+            let smallSigma0 = rotateRight(word15, 7) ^ rotateRight(word15, 18) ^ word15 >> 3
+            let smallSigma1 = rotateRight(word2, 17) ^ rotateRight(word2, 19) ^ word2 >> 10
+            schedule[index] = schedule[index - 16] &+ smallSigma0 &+ schedule[index - 7] &+ smallSigma1
         }
         // The variable names follow the standard.
         var (a, b, c, d) = (state[0], state[1], state[2], state[3])
         var (e, f, g, h) = (state[4], state[5], state[6], state[7])
         for index in 0..<64 {
-            let big1 = rotate(e, 6) ^ rotate(e, 11) ^ rotate(e, 25)
+            let bigSigma1 = rotateRight(e, 6) ^ rotateRight(e, 11) ^ rotateRight(e, 25)
             let choice = e & f ^ ~e & g
-            let first = h &+ big1 &+ choice &+ constants[index] &+ schedule[index]
-            let big0 = rotate(a, 2) ^ rotate(a, 13) ^ rotate(a, 22)
+            let t1 = h &+ bigSigma1 &+ choice &+ constants[index] &+ schedule[index]
+            let bigSigma0 = rotateRight(a, 2) ^ rotateRight(a, 13) ^ rotateRight(a, 22)
             let majority = a & b ^ a & c ^ b & c
-            (h, g, f, e) = (g, f, e, d &+ first)
-            (d, c, b, a) = (c, b, a, first &+ big0 &+ majority)
+            (h, g, f, e) = (g, f, e, d &+ t1)
+            (d, c, b, a) = (c, b, a, t1 &+ bigSigma0 &+ majority)
         }
         state[0] = state[0] &+ a
         state[1] = state[1] &+ b
@@ -81,9 +81,9 @@ package enum SHA256 {
         state[7] = state[7] &+ h
     }
 
-    private static func rotate(_ word: UInt32, _ bits: UInt32) -> UInt32 { word >> bits | word << (32 - bits) }
+    private static func rotateRight(_ word: UInt32, _ bits: UInt32) -> UInt32 { word >> bits | word << (32 - bits) }
 
-    private static let initial: [UInt32] = [
+    private static let initialState: [UInt32] = [
         0x6a09_e667, 0xbb67_ae85, 0x3c6e_f372, 0xa54f_f53a, 0x510e_527f, 0x9b05_688c, 0x1f83_d9ab, 0x5be0_cd19,
     ]
 

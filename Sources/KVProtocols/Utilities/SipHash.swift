@@ -32,19 +32,19 @@ package struct SipHash {
     @inlinable @inline(__always)
     mutating func round() {
         v0 = v0 &+ v1
-        v1 = SipHash.rotate(v1, 13) ^ v0
-        v0 = SipHash.rotate(v0, 32)
+        v1 = SipHash.rotateLeft(v1, 13) ^ v0
+        v0 = SipHash.rotateLeft(v0, 32)
         v2 = v2 &+ v3
-        v3 = SipHash.rotate(v3, 16) ^ v2
+        v3 = SipHash.rotateLeft(v3, 16) ^ v2
         v0 = v0 &+ v3
-        v3 = SipHash.rotate(v3, 21) ^ v0
+        v3 = SipHash.rotateLeft(v3, 21) ^ v0
         v2 = v2 &+ v1
-        v1 = SipHash.rotate(v1, 17) ^ v2
-        v2 = SipHash.rotate(v2, 32)
+        v1 = SipHash.rotateLeft(v1, 17) ^ v2
+        v2 = SipHash.rotateLeft(v2, 32)
     }
 
     @inlinable @inline(__always)
-    static func rotate(_ word: UInt64, _ bits: UInt64) -> UInt64 {
+    static func rotateLeft(_ word: UInt64, _ bits: UInt64) -> UInt64 {
         word &<< bits | word &>> (64 &- bits)
     }
 }

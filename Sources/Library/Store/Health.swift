@@ -28,6 +28,7 @@ extension StoreNode {
         /// service. It is false while the node stops or leaves the cluster.
         public var isReadyForRollout: Bool { rolloutObstacle == nil }
 
+        /// Whether the node has a cluster map.
         let hasJoined: Bool
 
         /// Creates the health status.

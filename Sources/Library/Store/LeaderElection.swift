@@ -58,7 +58,7 @@ public struct LeaderElection: Service {
     ///   retry cannot help: its kind is `invalid` or `refused`.
     public func run() async throws {
         try await cancelWhenGracefulShutdown {
-            repeat { try await serveTerm() } while await Attempts.wait(Self.rejoinDelay)
+            repeat { try await acquireLockAndLead() } while await RetryBudget.sleepUnlessCancelled(Self.rejoinDelay)
         }
     }
 
@@ -68,7 +68,7 @@ public struct LeaderElection: Service {
         try await store.get(name).map { HeldLock.label(ofOwner: $0.value) }
     }
 
-    private func serveTerm() async throws {
+    private func acquireLockAndLead() async throws {
         do {
             try await store.withLock(name, ttl: ttl, label: label) { lock in
                 logger.info("became the leader", metadata: ["token": "\(lock.token)"])

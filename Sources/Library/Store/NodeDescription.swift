@@ -25,19 +25,19 @@ package struct NodeDescription {
         self.settings = settings
     }
 
-    func configuration() throws(StoreNode.Failure) -> ComposedConfiguration {
+    func makeConfiguration() throws(StoreNode.Failure) -> ComposedConfiguration {
         guard !members.isEmpty else { throw StoreNode.Failure("members is empty; list every node, or omit it") }
-        guard let own = members.firstIndex(where: { $0.name == name }) else {
+        guard let thisNodeIndex = members.firstIndex(where: { $0.name == name }) else {
             throw .unknownNode(name, among: members.map(\.name))
         }
-        var (configuration, path) = (ComposedConfiguration(), absolute(backend.path))
+        var (configuration, path) = (ComposedConfiguration(), absolutePath(backend.path))
         while path.utf8.count > 1, path.hasSuffix("/") { path.removeLast() }
         addCluster(to: &configuration)
         for index in members.indices {
-            addMember(index, listenHost: index == own ? listenHost : nil, to: &configuration)
+            addMember(index, listenHost: index == thisNodeIndex ? listenHost : nil, to: &configuration)
             // The configuration format requires a separate data directory for every node. The other nodes' paths are
             // placeholders, because this process opens only this node's directory.
-            addBackend(of: index, path: index == own ? path : "\(path).member\(index)", to: &configuration)
+            addBackend(of: index, path: index == thisNodeIndex ? path : "\(path).member\(index)", to: &configuration)
         }
         for (key, value) in settings.sorted(by: { $0.key < $1.key }) {
             let names = key.split(separator: ".", maxSplits: 3, omittingEmptySubsequences: false).map(String.init)
@@ -45,7 +45,7 @@ package struct NodeDescription {
             switch names.first {
             case "cluster": configuration.setCluster(Array(names.dropFirst()), to: value, source: source)
             case "log": throw StoreNode.Failure("\(source): has no effect in a library; configure the logger instead")
-            default: configuration.setNode(own, names, to: value, source: source)
+            default: configuration.setNode(thisNodeIndex, names, to: value, source: source)
             }
         }
         return configuration
@@ -67,7 +67,7 @@ package struct NodeDescription {
         }
         guard let securityDirectory else { return }
         configuration.setCluster(
-            ["security_folder"], to: .string(absolute(securityDirectory)), source: "securityDirectory")
+            ["security_folder"], to: .string(absolutePath(securityDirectory)), source: "securityDirectory")
     }
 
     private func addMember(_ index: Int, listenHost: String?, to configuration: inout ComposedConfiguration) {
@@ -103,7 +103,7 @@ package struct NodeDescription {
     }
 
     /// Makes a path absolute, because the application may change its working directory while the node runs.
-    private func absolute(_ path: String) -> String {
+    private func absolutePath(_ path: String) -> String {
         path.isEmpty || path.hasPrefix("/") ? path : FileManager.default.currentDirectoryPath + "/" + path
     }
 }

@@ -11,7 +11,7 @@ final class NodeRunner: Sendable {
     private static let gracePeriod = Duration.seconds(10)
 
     /// A service that returns when `signal` finishes, and thereby shuts its group down.
-    private struct Trigger: Service {
+    private struct ShutdownTrigger: Service {
         let signal: AsyncStream<Never>
 
         func run() async { for await _ in signal {} }
@@ -40,24 +40,24 @@ final class NodeRunner: Sendable {
         }
         ProcessLimits.ignoreWriteSignals()
         let (signal, trigger) = AsyncStream<Never>.makeStream()
-        let group = makeGroup(Trigger(signal: signal))
+        let group = makeGroup(ShutdownTrigger(signal: signal))
         // Detached, so that the caller's cancellation does not stop the listeners before leadership has moved.
-        let work = Task.detached { try await group.run() }
+        let nodeTask = Task.detached { try await group.run() }
         let (stopRequest, requestStop) = AsyncStream<Never>.makeStream()
-        let stopping = Task.detached { [self] in
+        let stopTask = Task.detached { [self] in
             for await _ in stopRequest {}
-            await awaitHolders()
+            await waitForLocksAndSessions()
             // Cancel a node that is still waiting for its disk or its peers, because it has no leadership to transfer.
-            if frontEnd.listener == nil { work.cancel() } else { trigger.finish() }
+            if frontEnd.listener == nil { nodeTask.cancel() } else { trigger.finish() }
         }
         let result = await withTaskCancellationOrGracefulShutdownHandler {
-            await work.result
+            await nodeTask.result
         } onCancelOrGracefulShutdown: { [frontEnd] in
             frontEnd.beginStop()
             requestStop.finish()
         }
-        stopping.cancel()
-        await stopping.value
+        stopTask.cancel()
+        await stopTask.value
         if case .failure(let error) = result, !(error is CancellationError) { throw StoreNode.Failure(error) }
     }
 
@@ -65,7 +65,7 @@ final class NodeRunner: Sendable {
     /// `ServiceGroup` fails, the group cancels all other services together, so these calls may only just have begun to
     /// clean up. The node does not release their locks and keys itself, because it cannot know whether the work that
     /// they protect has ended.
-    private func awaitHolders() async {
+    private func waitForLocksAndSessions() async {
         let deadline: ContinuousClock.Instant = .now + Self.gracePeriod
         while frontEnd.holders.count > 0, frontEnd.listener != nil {
             guard ContinuousClock.now < deadline else {
@@ -73,17 +73,17 @@ final class NodeRunner: Sendable {
                     "stopping while locks or sessions are in use; they remain until their TTL ends",
                     metadata: ["count": "\(frontEnd.holders.count)"])
             }
-            guard await Attempts.wait(.milliseconds(5)) else { return }
+            guard await RetryBudget.sleepUnlessCancelled(.milliseconds(5)) else { return }
         }
     }
 
-    private func makeGroup(_ trigger: Trigger) -> ServiceGroup {
-        var quiet = logger
-        quiet.logLevel = max(logger.logLevel, .error)
+    private func makeGroup(_ trigger: ShutdownTrigger) -> ServiceGroup {
+        var errorOnlyLogger = logger
+        errorOnlyLogger.logLevel = max(logger.logLevel, .error)
         var configuration = ServiceGroupConfiguration(
             services: [
                 .init(service: assembly), .init(service: trigger, successTerminationBehavior: .gracefullyShutdownGroup),
-            ], logger: quiet)
+            ], logger: errorOnlyLogger)
         configuration.maximumGracefulShutdownDuration = Self.gracePeriod
         return ServiceGroup(configuration: configuration)
     }

@@ -106,8 +106,8 @@ public final class StoreNode: Service {
         _ description: NodeDescription, hasNoPredecessor: Bool = false, logger: Logger
     ) throws(Failure) {
         let backends = try Self.backends(adding: description.backend.factory.map { [$0] } ?? [])
-        var composed = try description.configuration()
-        composed.parseText(knownBackends: backends)
+        var composed = try description.makeConfiguration()
+        composed.convertStringValues(knownBackends: backends)
         let cluster: ClusterConfiguration
         do { cluster = try composed.load(knownBackends: backends) } catch { throw NodeDescription.failure(error) }
         try self.init(
@@ -129,7 +129,7 @@ public final class StoreNode: Service {
         let backends = try Self.backends(adding: backends)
         let (text, cluster): (String, ClusterConfiguration)
         do {
-            text = try ClusterConfiguration.text(ofFile: path)
+            text = try ClusterConfiguration.readText(ofFile: path)
             cluster = try ClusterConfiguration.load(text: text, source: path, knownBackends: backends)
         } catch {
             throw Failure(error)
@@ -146,15 +146,15 @@ public final class StoreNode: Service {
         logger[metadataKey: "kv.node"] = "\(name)"
         self.name = name
         configurationJSON = text
-        frontEnd = LocalFrontEnd(node: name, hasNoPredecessor: hasNoPredecessor)
+        frontEnd = LocalFrontEnd(nodeName: name, hasNoPredecessor: hasNoPredecessor)
         store = StoreClient(LocalConnection(frontEnd: frontEnd, timeout: .seconds(10)))
         let assembly = NodeAssembly(
             cluster: cluster, configuration: node, owner: .host(frontEnd), logger: logger, factories: backends)
         runner = NodeRunner(assembly, name: name, frontEnd: frontEnd, logger: logger)
     }
 
-    private static func backends(adding own: [BackendFactory]) throws(Failure) -> [BackendFactory] {
-        do { return try Server.backends(adding: own) } catch { throw Failure(error) }
+    private static func backends(adding customBackends: [BackendFactory]) throws(Failure) -> [BackendFactory] {
+        do { return try Server.backends(adding: customBackends) } catch { throw Failure(error) }
     }
 
     /// Opens the data directory and serves, until a graceful shutdown or until the task is cancelled.
@@ -176,13 +176,13 @@ public final class StoreNode: Service {
     ) async throws -> Value {
         try await withThrowingTaskGroup(of: Value.self) { group in
             // The node must outlast a cancelled body, which may still release its locks.
-            let running = Task.detached { try await self.run() }
+            let nodeTask = Task.detached { try await self.run() }
             group.addTask {
-                defer { running.cancel() }
+                defer { nodeTask.cancel() }
                 while await !self.hasJoined { try await Task.sleep(for: .milliseconds(10)) }
                 return try await body(self.store)
             }
-            try await running.value
+            try await nodeTask.value
             guard let value = try await group.next() else { throw CancellationError() }
             return value
         }

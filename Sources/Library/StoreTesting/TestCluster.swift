@@ -33,11 +33,11 @@ public nonisolated(nonsending) func withTestCluster<Value>(
     settings: [String: OptionValue] = [:], logger: Logger? = nil,
     _ body: nonisolated(nonsending) (TestCluster) async throws -> Value
 ) async throws -> Value {
-    var quiet = Logger(label: "kvstore")
-    quiet.logLevel = .error
+    var errorOnlyLogger = Logger(label: "kvstore")
+    errorOnlyLogger.logLevel = .error
     let cluster = try TestCluster(
         count: count, policy: policy, backend: backend ?? TestCluster.defaultBackend, settings: settings,
-        logger: logger ?? quiet)
+        logger: logger ?? errorOnlyLogger)
     let result: Result<Value, any Error>
     do {
         try await cluster.startAll()
@@ -45,7 +45,7 @@ public nonisolated(nonsending) func withTestCluster<Value>(
     } catch {
         result = .failure(error)
     }
-    let failure = await cluster.remove()
+    let failure = await cluster.tearDown()
     let value = try result.get()
     if let failure { throw failure }
     return value
@@ -106,7 +106,7 @@ public actor TestCluster {
     /// - Parameter index: the node's position in ``nodes``.
     /// - Throws: `StoreNode.Failure` if there is no such node, or the node has failed.
     public func stop(_ index: Int) async throws {
-        try check(index)
+        try checkNodeIndex(index)
         guard let run = runs[index] else { return }
         defer { if runs[index] === run { runs[index] = nil } }
         try await run.stop()
@@ -117,7 +117,7 @@ public actor TestCluster {
     /// - Parameter index: the node's position in ``nodes``.
     /// - Throws: `StoreNode.Failure` if there is no such node, or the node fails or does not start within a minute.
     public func start(_ index: Int) async throws {
-        try check(index)
+        try checkNodeIndex(index)
         if runs[index] == nil { runs[index] = NodeRun(nodes[index]) }
         try await wait(for: index) { await $0.hasJoined }
     }
@@ -133,7 +133,7 @@ public actor TestCluster {
     }
 
     /// Stops all nodes and deletes their data. Returns the first failure.
-    func remove() async -> (any Error)? {
+    func tearDown() async -> (any Error)? {
         var failure: (any Error)?
         for run in runs.values { run.cancel() }
         for index in nodes.indices {
@@ -144,7 +144,7 @@ public actor TestCluster {
         return failure
     }
 
-    private func check(_ index: Int) throws {
+    private func checkNodeIndex(_ index: Int) throws {
         guard !nodes.indices.contains(index) else { return }
         throw StoreNode.Failure("the test cluster has no node \(index); use 0 to \(nodes.count - 1)")
     }

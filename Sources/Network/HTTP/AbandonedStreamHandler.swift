@@ -8,7 +8,7 @@ final class AbandonedStreamHandler: ChannelDuplexHandler {
     typealias OutboundIn = HTTPServerResponsePart
 
     /// The task that serves the connection.
-    var service: Task<Void, Never>?
+    var connectionTask: Task<Void, Never>?
     private var isStreaming = false
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
@@ -28,6 +28,6 @@ final class AbandonedStreamHandler: ChannelDuplexHandler {
 
     func channelInactive(context: ChannelHandlerContext) {
         context.fireChannelInactive()
-        if isStreaming { service?.cancel() }
+        if isStreaming { connectionTask?.cancel() }
     }
 }

@@ -8,7 +8,7 @@ package struct AcceptList {
     package init(_ field: String?) { self.field = (field ?? "")[...].utf8 }
 
     /// Whether the list contains this lowercase value with a weight above 0. Wildcards are ignored.
-    package func names(_ value: String) -> Bool { weight(of: value) ?? 0 > 0 }
+    package func lists(_ value: String) -> Bool { weight(of: value) ?? 0 > 0 }
 
     /// Whether gzip is acceptable and has at least the weight of `identity` (RFC 9110, 12.5.3).
     package var prefersGzip: Bool {
@@ -20,9 +20,9 @@ package struct AcceptList {
     /// The lowest weight given to the value, or `nil` if it is not listed. An invalid weight counts as 0.
     private func weight(of value: String) -> Double? {
         var lowest: Double?
-        var rest = field
-        while !rest.isEmpty {
-            var element = Self.take(upTo: ",", from: &rest)
+        var remaining = field
+        while !remaining.isEmpty {
+            var element = Self.take(upTo: ",", from: &remaining)
             guard Self.matches(Self.take(upTo: ";", from: &element), value) else { continue }
             lowest = lowest ?? 1
             while !element.isEmpty {

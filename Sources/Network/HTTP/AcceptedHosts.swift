@@ -6,14 +6,14 @@ public struct AcceptedHosts: Hashable, Sendable {
 
     /// - Parameter names: host names without a port, in any case, in addition to those that are always accepted.
     public init(_ names: some Sequence<String> = []) {
-        self.names = Set(names.map { AcceptedHosts.name($0[...]) })
+        self.names = Set(names.map { AcceptedHosts.normalized($0[...]) })
     }
 
     /// Whether to serve a request with this `Host` field. Accepts IP addresses, `localhost` and its subdomains, the
     /// names passed to the initializer, and names without a dot, which no site on the internet has.
     func accepts(_ field: String) -> Bool {
-        if field.utf8.first == UInt8(ascii: "[") { return AcceptedHosts.isBracketed(field) }
-        let host = AcceptedHosts.name(field.prefix { $0 != ":" })
+        if field.utf8.first == UInt8(ascii: "[") { return AcceptedHosts.isIPv6Literal(field) }
+        let host = AcceptedHosts.normalized(field.prefix { $0 != ":" })
         guard host.utf8.contains(UInt8(ascii: ".")) else { return true }
         let isAddress = host.utf8.allSatisfy {
             UInt8(ascii: "0")...UInt8(ascii: "9") ~= $0 || $0 == UInt8(ascii: ".")
@@ -22,13 +22,13 @@ public struct AcceptedHosts: Hashable, Sendable {
     }
 
     /// The name in lower case, without the dot that may end a fully qualified name.
-    private static func name(_ host: Substring) -> String {
+    private static func normalized(_ host: Substring) -> String {
         let lower = host.lowercased()
         return lower.hasSuffix(".") ? String(lower.dropLast()) : lower
     }
 
     /// Whether the field is `[IPv6]` or `[IPv6]:port`.
-    private static func isBracketed(_ field: String) -> Bool {
+    private static func isIPv6Literal(_ field: String) -> Bool {
         guard let end = field.utf8.firstIndex(of: UInt8(ascii: "]")) else { return false }
         return field.utf8[..<end].dropFirst().allSatisfy { byte in
             switch byte {

@@ -9,8 +9,8 @@ internal import NIOCore
 /// A request that belongs in the audit trail. Confined to the request's task.
 ///
 /// The server audits every method other than GET and HEAD, except on `exemptPrefixes` and `exemptPaths`. A new route is
-/// therefore audited automatically, under its method and path until it gets a name in `actions`. The only audited read
-/// is the export of tokens.
+/// therefore audited automatically, under its method and path until it gets a name in `actionNames`. The only audited
+/// read is the export of tokens.
 package final class AuditedRequest {
     /// The header that carries the client's address in a forwarded request. Its name begins with `x-` because older
     /// servers reject unknown headers that begin with `kv-`.
@@ -20,7 +20,7 @@ package final class AuditedRequest {
     /// processes.
     private static let exemptPrefixes = ["/kv/", "/ttl/", "/internal/"]
     private static let exemptPaths: Set<Substring> = ["/batch", "/txn", "/session", "/redis/describe"]
-    private static let actions = [
+    private static let actionNames = [
         "POST /tokens": "token.add", "DELETE /tokens": "token.revoke", "POST /tokens/restore": "token.restore",
         "POST /join": "node.invite", "POST /alarm/acknowledge": "alarm.acknowledge", "PUT /policy": "policy.set",
         "POST /upgrade/finish": "upgrade.finish", "POST /controller/retire": "controller.retire",
@@ -28,7 +28,8 @@ package final class AuditedRequest {
         "DELETE /keys": "keys.delete_prefix", "POST /bootstrap": "cluster.bootstrap",
         "POST /backup/report": "snapshot.report", "GET /tokens/backup": "token.export",
     ]
-    private static let reports = ["save": "snapshot.save", "restore": "snapshot.restore_end"]
+    /// The audit action for each value of the `action` parameter of `/backup/report`.
+    private static let snapshotReportActions = ["save": "snapshot.save", "restore": "snapshot.restore_end"]
     /// The query parameters to record. Other parameters are omitted because they could hold a value or a secret.
     /// `prefix` is last because it is free text.
     private static let recordedParameters = [
@@ -46,7 +47,8 @@ package final class AuditedRequest {
     /// recorded.
     package var isRepetition: Bool = false
     package private(set) var client = ""
-    private var via: String?
+    /// The address of the process that forwarded the request; `nil` if the request came directly from the client.
+    private var forwarderAddress: String?
     /// The outcome to record if the request succeeds.
     private var successOutcome: AuditRecord.Outcome = .ok
     private var prefix: String?
@@ -75,8 +77,9 @@ package final class AuditedRequest {
             // lower bound for new versions (the version floor). Audit only the first request.
             if path == "/restore/floor", parameters["partition"].flatMap({ Int($0) }) != 0 { return nil }
             let call = "\(method.rawValue) \(path)"
-            let report: String? = path == "/backup/report" ? Self.reports[parameters["action", default: ""]] : nil
-            action = report ?? Self.actions[call] ?? call
+            let report: String? =
+                path == "/backup/report" ? Self.snapshotReportActions[parameters["action", default: ""]] : nil
+            action = report ?? Self.actionNames[call] ?? call
             if action == "snapshot.restore" || action == "cluster.bootstrap" && parameters["from"] != nil {
                 successOutcome = .started
             }
@@ -90,18 +93,20 @@ package final class AuditedRequest {
 
     /// Determines the client's address. With security enabled, `clientHeader` is trusted only if a cluster member sent
     /// it.
-    func identify(_ request: RequestContext, over channel: any Channel, _ serverState: SharedServerState) async throws {
+    func identifyClient(_ request: RequestContext, over channel: any Channel, _ serverState: SharedServerState)
+        async throws
+    {
         let (host, port) = (channel.remoteAddress?.ipAddress ?? "unknown", channel.remoteAddress?.port ?? 0)
         client = host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
-        guard let named = request.headers.first(where: { $0.name.canonicalName == Self.clientHeader })?.value,
-            !named.isEmpty, named.utf8.allSatisfy("0123456789abcdef.:[]".utf8.contains)
+        guard let claimedClient = request.headers.first(where: { $0.name.canonicalName == Self.clientHeader })?.value,
+            !claimedClient.isEmpty, claimedClient.utf8.allSatisfy("0123456789abcdef.:[]".utf8.contains)
         else { return }
         if let certificates = serverState.security.certificates,
-            try await !serverState.gate.isMember(channel, certificates)
+            try await !serverState.certificateGate.isMember(channel, certificates)
         {
             return
         }
-        (client, via) = (named, client)
+        (client, forwarderAddress) = (claimedClient, client)
     }
 
     /// Runs the endpoint, and records the action unless it was rejected.
@@ -114,12 +119,14 @@ package final class AuditedRequest {
                 // Record a prefix delete only once, not for each of its pages. The sender's port is omitted, because it
                 // changes with each connection.
                 let sender = "\(token ?? "") \(client.split(separator: ":").dropLast()) \(target)"
-                let isKnown = serverState.security.audit.notePage(of: sender, now: Clocks.monotonicMilliseconds())
-                if isKnown, hasCursor { return }
+                let hasSeenEarlierPage = serverState.security.audit.recordPage(
+                    of: sender, now: Clocks.monotonicMilliseconds())
+                if hasSeenEarlierPage, hasCursor { return }
             }
             if action.hasPrefix("snapshot.restore") { limitPrefix(to: request.grant) }
             let record = AuditTrail.log(
-                action, target: target, token: token, client: client, via: via, outcome: outcome, to: logger)
+                action, target: target, token: token, client: client, via: forwarderAddress, outcome: outcome,
+                to: logger)
             if await !serverState.deliverAudit(record) { serverState.security.audit.enqueue(record) }
         }
         do {
@@ -136,10 +143,12 @@ package final class AuditedRequest {
     /// whatever its client reports.
     private func limitPrefix(to grant: Grant) {
         guard !(prefix ?? "").utf8.starts(with: grant.prefix) else { return }
-        let others = String(
+        let otherFields = String(
             decoding: target.utf8.dropLast(prefix.map { "prefix=\($0)".utf8.count } ?? 0), as: UTF8.self)
-        let limit = "prefix=\(String(decoding: grant.prefix, as: UTF8.self))"
-        target = others.isEmpty || others.hasSuffix(" ") ? others + limit : "\(others) \(limit)"
+        let prefixField = "prefix=\(String(decoding: grant.prefix, as: UTF8.self))"
+        target =
+            otherFields.isEmpty || otherFields.hasSuffix(" ")
+            ? otherFields + prefixField : "\(otherFields) \(prefixField)"
     }
 
     /// The outcome to record after `error`; `nil` if the request had no effect.

@@ -5,9 +5,9 @@ package import NIOCore
 /// each piece is written only after the socket has accepted the previous piece.
 enum BodyPieces {
     /// The maximum size of a piece, in bytes. A value of the default maximum size fits into one piece.
-    static let length: Int = 2 << 20
+    static let maximumLength: Int = 2 << 20
 
-    static func range(at offset: Int, of count: Int) -> Range<Int> { offset..<min(offset + length, count) }
+    static func range(at offset: Int, of count: Int) -> Range<Int> { offset..<min(offset + maximumLength, count) }
 
     /// Encodes a piece in the chunked transfer coding. An empty piece ends the body.
     static func chunk(_ piece: ByteBuffer) -> ByteBuffer {
@@ -20,21 +20,21 @@ enum BodyPieces {
     }
 
     static func body(count: Int, piece: @escaping @Sendable (Range<Int>) -> ByteBuffer) -> ResponseBody {
-        guard count > length else { return ResponseBody(byteBuffer: piece(0..<count)) }
+        guard count > maximumLength else { return ResponseBody(byteBuffer: piece(0..<count)) }
         return ResponseBody(contentLength: count) { writer in
-            for offset in stride(from: 0, to: count, by: length) {
+            for offset in stride(from: 0, to: count, by: maximumLength) {
                 try await writer.write(piece(range(at: offset, of: count)))
             }
             try await writer.finish(nil)
         }
     }
 
-    static func body(of document: Document) -> ResponseBody {
-        guard document.rest != nil else { return body(count: document.body.count) { document.piece($0) } }
+    static func body(of response: PreparedResponse) -> ResponseBody {
+        guard response.nextPart != nil else { return body(count: response.body.count) { response.piece($0) } }
         return ResponseBody { writer in
-            var part: Document? = document
+            var part: PreparedResponse? = response
             while let current = part {
-                for offset in stride(from: 0, to: current.body.count, by: length) {
+                for offset in stride(from: 0, to: current.body.count, by: maximumLength) {
                     try await writer.write(current.piece(range(at: offset, of: current.body.count)))
                 }
                 part = await current.next()

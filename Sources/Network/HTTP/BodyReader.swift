@@ -16,8 +16,8 @@ package final class BodyReader {
     private let startedAt: ContinuousClock.Instant
     private var iterator: RequestBody.AsyncIterator?
     private var isAtEnd: Bool
-    private var length = 0
-    private var collected: ByteBuffer?
+    private var receivedLength = 0
+    private var collectedBody: ByteBuffer?
     /// The declared `Content-Length` in bytes, or `nil` for a chunked body.
     package let declaredLength: Int?
 
@@ -31,7 +31,7 @@ package final class BodyReader {
     }
 
     /// Whether the request has a body that was not read to its end.
-    package var hasMore: Bool { !isAtEnd }
+    package var hasUnreadBytes: Bool { !isAtEnd }
 
     /// Reads the entire body. Later calls return the same body again, so that a request can be retried at another
     /// controller.
@@ -45,10 +45,10 @@ package final class BodyReader {
             if declaredLength <= limits.maximumDiscardedLength { _ = try await discardRest() }
             throw Problem.bodyTooLarge(limit: limit)
         }
-        guard let body = try await gather(upTo: limit) else {
-            lease?.settle(at: 0)
+        guard let body = try await collectWithinBudget(upTo: limit) else {
+            lease?.forceResize(to: 0)
             _ = try await discardRest()
-            throw Problem.bodiesFull
+            throw Problem.requestMemoryExhausted
         }
         return body
     }
@@ -57,20 +57,20 @@ package final class BodyReader {
     /// declared length would let a sender hold the budget without sending anything. Waiting for memory would leave
     /// uncounted parts buffered in the connection.
     /// - Returns: `nil` if the budget is exhausted.
-    private func gather(upTo limit: Int) async throws -> ByteBuffer? {
+    private func collectWithinBudget(upTo limit: Int) async throws -> ByteBuffer? {
         func charge(_ bytes: Int) throws -> Bool {
             guard bytes <= limit else { throw Problem.bodyTooLarge(limit: limit) }
             return lease?.reserve(bytes * Self.costPerByte) ?? true
         }
-        guard var body = try await next() ?? collected else { return ByteBuffer() }
+        guard var body = try await next() ?? collectedBody else { return ByteBuffer() }
         guard try charge(body.readableBytes) else { return nil }
         while var part = try await next() {
             guard try charge(body.readableBytes + part.readableBytes) else { return nil }
             body.writeBuffer(&part)
-            let allowed = limits.bodyTimeout + .seconds(body.readableBytes >> 16)
-            guard ContinuousClock.now - startedAt < allowed else { throw Problem.bodyTooSlow }
+            let timeout = limits.bodyTimeout + .seconds(body.readableBytes >> 16)
+            guard ContinuousClock.now - startedAt < timeout else { throw Problem.bodyTooSlow }
         }
-        collected = body
+        collectedBody = body
         return body
     }
 
@@ -98,13 +98,13 @@ package final class BodyReader {
             part = try await current.next()
         } catch {
             isAtEnd = true
-            throw Problem.bodyCutOff
+            throw Problem.bodyTruncated
         }
         iterator = current
-        length += part?.readableBytes ?? 0
+        receivedLength += part?.readableBytes ?? 0
         if part == nil {
             isAtEnd = true
-            if let declaredLength, length < declaredLength { throw Problem.bodyCutOff }
+            if let declaredLength, receivedLength < declaredLength { throw Problem.bodyTruncated }
         }
         return part
     }

@@ -10,24 +10,24 @@ internal import Synchronization
 package final class CertificateGate: Sendable {
     /// An exemption that a server grants to a request whose certificate does not belong to a cluster member: the
     /// request is allowed, or gets a fixed response.
-    package enum Exception {
+    package enum Exemption {
         case allowed
         case response(Response)
     }
 
-    private static let interval = Duration.seconds(1)
+    private static let recheckInterval = Duration.seconds(1)
 
     private let members: @Sendable () async -> [NodeInfo]
-    private let exception: @Sendable (RequestContext) throws -> Exception?
-    private let watched = Mutex<Set<ObjectIdentifier>>([])
+    private let exemption: @Sendable (RequestContext) throws -> Exemption?
+    private let watchedChannels = Mutex<Set<ObjectIdentifier>>([])
 
     /// - Parameter members: returns the nodes in the cluster map.
     package init(
         members: @escaping @Sendable () async -> [NodeInfo] = { [] },
-        exception: @escaping @Sendable (RequestContext) throws -> Exception? = { _ in nil }
+        exemption: @escaping @Sendable (RequestContext) throws -> Exemption? = { _ in nil }
     ) {
         self.members = members
-        self.exception = exception
+        self.exemption = exemption
     }
 
     /// Checks a request that has a certificate and no token.
@@ -42,21 +42,21 @@ package final class CertificateGate: Sendable {
             throw Problem.forbidden("permission denied: the cluster's CA has changed; open a new connection")
         }
         let standing: Standing = await standing(of: presented, certificates)
-        guard standing.permits(.apply) else {
+        guard standing.permits(.requestAdmission) else {
             request.closesConnection = true
             throw Problem.forbidden(
                 "permission denied: this certificate is older than the one with which \"\(request.grant.name)\" "
                     + "joined; use the node's current certificate, or renew it with `kv security init --renew`")
         }
-        request.certificateStart = presented.start
+        request.certificateStart = presented.validFrom
         // Skip the membership check for requests between the cluster's processes, such as heartbeats. The controller
         // applies the same rule to them, and has newer information than this server's map.
-        if access == .process { return nil }
+        if access == .clusterProcess { return nil }
         if standing.permits(.participate) {
             closeOnRemoval(channel, presented, certificates)
             return nil
         }
-        switch try exception(request) {
+        switch try exemption(request) {
         case .allowed: return nil
         case .response(let response): return response
         case nil:
@@ -76,32 +76,36 @@ package final class CertificateGate: Sendable {
     /// Returns the standing of the presented certificate. Two certificates count as members without being in the map.
     /// One is the certificate of a controller that runs as a separate process, which no map lists. The other is this
     /// process's own certificate, which `kv up` uses before there is a map.
-    private func standing(of presented: Credential, _ own: ClusterCertificates) async -> Standing {
-        presented.standing(among: await members()) { $0 == "controller" || $0 == own.name ? .member : .unknown }
+    private func standing(of presented: Credential, _ certificates: ClusterCertificates) async -> Standing {
+        presented.standing(among: await members()) {
+            $0 == "controller" || $0 == certificates.name ? .member : .unknown
+        }
     }
 
     /// Returns the client's certificate; `nil` if its CA may no longer be trusted.
-    private static func certificate(of channel: any Channel, _ own: ClusterCertificates) async throws -> Credential? {
-        guard own.isTrusted(channel) else { return nil }
+    private static func certificate(of channel: any Channel, _ certificates: ClusterCertificates) async throws
+        -> Credential?
+    {
+        guard certificates.isTrusted(channel) else { return nil }
         if channel.eventLoop.inEventLoop { return channel.credential() }
         return try await channel.eventLoop.submit { channel.credential() }.get()
     }
 
     /// Starts a task that closes the connection once the certificate's holder is no longer a member. Closing also ends
     /// streams and long responses that were admitted earlier.
-    private func closeOnRemoval(_ channel: any Channel, _ presented: Credential, _ own: ClusterCertificates) {
+    private func closeOnRemoval(_ channel: any Channel, _ presented: Credential, _ certificates: ClusterCertificates) {
         let key = ObjectIdentifier(channel)
-        guard watched.locked({ $0.insert(key).inserted }) else { return }
+        guard watchedChannels.locked({ $0.insert(key).inserted }) else { return }
         let watch = Task.detached { [self] in
             repeat {
-                try await Task.sleep(for: Self.interval)
-            } while await standing(of: presented, own).permits(.participate)
+                try await Task.sleep(for: Self.recheckInterval)
+            } while await standing(of: presented, certificates).permits(.participate)
             // A cancellation means that the channel is already closed, and its event loop may have been shut down.
             if !Task.isCancelled { channel.close(promise: nil) }
         }
         channel.closeFuture.whenComplete { [self] _ in
             watch.cancel()
-            watched.locked { _ = $0.remove(key) }
+            watchedChannels.locked { _ = $0.remove(key) }
         }
     }
 }

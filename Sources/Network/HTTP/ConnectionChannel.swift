@@ -11,12 +11,12 @@ struct ConnectionChannel: ServerChildChannel {
     /// A connection whose serving task has already started.
     struct Value: ServerChildChannelValue {
         let channel: any Channel
-        let service: Task<Void, Never>
+        let task: Task<Void, Never>
     }
 
     let base: HTTP1Channel
     let serverState: SharedServerState
-    let fast: [FastRoute]
+    let fastRoutes: [FastRoute]
 
     /// The maximum number of bytes that the OS buffers in addition to those in flight to the client. The value is low
     /// enough that the server can see a slow client's progress, and so distinguish that client from a dead one.
@@ -39,44 +39,44 @@ struct ConnectionChannel: ServerChildChannel {
             }
         }
         return base.setup(channel: channel, logger: logger).map { value in
-            let streams = AbandonedStreamHandler()
+            let streamHandler = AbandonedStreamHandler()
             do {
-                try addHandlers(to: channel, streams)
+                try addHandlers(to: channel, streamHandler)
             } catch {
                 logger.debug("connection closed during setup", metadata: ["error": "\(error)"])
                 channel.close(promise: nil)
             }
-            let service = Task {
+            let task = Task {
                 await withTaskExecutorPreference(LoopExecutor(channel.eventLoop)) {
                     await base.handle(value: value, logger: logger)
                 }
             }
-            streams.service = service
-            return Value(channel: channel, service: service)
+            streamHandler.connectionTask = task
+            return Value(channel: channel, task: task)
         }
     }
 
     func handle(value: Value, logger: Logger) async {
         await withTaskCancellationHandler {
-            await value.service.value
+            await value.task.value
         } onCancel: {
-            value.service.cancel()
+            value.task.cancel()
         }
     }
 
-    private func addHandlers(to channel: any Channel, _ streams: AbandonedStreamHandler) throws {
+    private func addHandlers(to channel: any Channel, _ streamHandler: AbandonedStreamHandler) throws {
         try channel.syncOptions?.setOption(
             .tcpOption(NIOBSDSocket.Option(rawValue: CInt(TCP_NOTSENT_LOWAT))), value: Self.unsentLowWatermark)
         let pipeline = channel.pipeline.syncOperations
         let codec = try HTTPCodec(of: channel)
-        let connection = ConnectionGuard(serverState, encoder: codec.encoder)
+        let connection = ConnectionGuard(serverState, encoderContext: codec.encoder)
         try pipeline.addHandler(connection, position: .after(codec.parser.handler))
-        try pipeline.addHandler(streams, position: .after(connection))
-        if fast.isEmpty {
+        try pipeline.addHandler(streamHandler, position: .after(connection))
+        if fastRoutes.isEmpty {
             try pipeline.addHandler(InboundBytesNotifier(connection), position: .before(codec.parser.handler))
         } else {
             try pipeline.addHandler(
-                FastPathHandler(fast, connection: connection, serverState: serverState),
+                FastPathHandler(fastRoutes, connection: connection, serverState: serverState),
                 position: .before(codec.parser.handler))
         }
     }

@@ -22,19 +22,21 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private static let closingTimeout = Duration.seconds(5)
     /// How long an idle connection stays open when the server stops.
     private static let shutdownGracePeriod = Duration.milliseconds(300)
-    /// How long `dismiss` keeps discarding input before it closes the connection, unless the client closes it first.
-    private static let linger = TimeAmount.milliseconds(500)
+    /// How long `closeWithRejection` keeps discarding input before it closes the connection, unless the client closes
+    /// it first.
+    private static let lingerTimeout = TimeAmount.milliseconds(500)
     /// How long a connection may stay unauthenticated when the server is near its connection limit.
-    private static let tokenTimeout = TimeAmount.seconds(1)
+    private static let authenticationTimeout = TimeAmount.seconds(1)
 
     private let serverState: SharedServerState
-    private var documentEncoder: DocumentEncoder
+    private var responseEncoder: PreparedResponseEncoder
     private var context: ChannelHandlerContext?
     /// The pipeline context of the HTTP response encoder. Responses that are already encoded are written through this
     /// context, which bypasses the encoder.
-    private var encoder: ChannelHandlerContext?
+    private var encoderContext: ChannelHandlerContext?
     /// The number of requests that have begun to arrive and whose responses are not completely written.
     private var pendingResponses = 0
+    /// Whether a request's head has arrived, but not the end of its body.
     private var isReceiving = false
     /// The problem to send after the responses to earlier requests. Once it is set, no more input is read.
     private var pendingRejection: Problem?
@@ -51,48 +53,48 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// Whether the head of the current response was written without `Connection: close`, so another request may follow.
     private var hasPromisedKeepAlive = false
     /// When the client last sent or read data, or the server last wrote a response.
-    private(set) var lastActivity = NIODeadline.now()
+    private(set) var lastActivityAt = NIODeadline.now()
     /// The number of written bytes that the OS had not accepted at the last check.
-    private var unsent = 0
+    private var lastUnsentBytes = 0
     private var idleCheck: Scheduled<Void>?
-    /// The timer for `tokenTimeout`. If the server requires tokens, it runs until the connection has authenticated a
-    /// request.
-    private var tokenCheck: Scheduled<Void>?
+    /// The timer for `authenticationTimeout`. If the server requires tokens, it runs until the connection has
+    /// authenticated a request.
+    private var authenticationCheck: Scheduled<Void>?
     /// This connection's permit from the connection limit for read-only tokens; `nil` unless the latest request used
     /// such a token.
-    private var readerPermit: ConnectionLimit.Permit?
+    private var readOnlyPermit: ConnectionLimit.Permit?
 
-    init(_ serverState: SharedServerState, encoder: ChannelHandlerContext) {
+    init(_ serverState: SharedServerState, encoderContext: ChannelHandlerContext) {
         self.serverState = serverState
-        self.encoder = encoder
-        documentEncoder = DocumentEncoder(dates: serverState.dates)
+        self.encoderContext = encoderContext
+        responseEncoder = PreparedResponseEncoder(dateHeader: serverState.dateHeader)
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
-        checkIdle(after: idleLimit)
-        if serverState.security.access != nil { scheduleTokenCheck() }
+        scheduleIdleCheck(after: currentIdleTimeout)
+        if serverState.security.access != nil { scheduleAuthenticationCheck() }
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
         idleCheck?.cancel()
-        tokenCheck.take()?.cancel()
+        authenticationCheck.take()?.cancel()
         self.context = nil
-        encoder = nil
-        readerPermit = nil
+        encoderContext = nil
+        readOnlyPermit = nil
     }
 
     /// Records that a request has authenticated with `grant`. If that is a read-only token, the connection and its
     /// unread output count against the token's share of the server's limits.
     /// - Returns: `false` if the token has too many connections.
-    func assign(to grant: Grant) -> Bool {
-        tokenCheck.take()?.cancel()
-        let reader = grant.reader
-        guard reader != readerPermit?.reader else { return true }
-        readerPermit = nil
-        guard let reader else { return true }
-        readerPermit = serverState.readerConnections.acquirePermit(for: reader)
-        return readerPermit != nil
+    func admit(for grant: Grant) -> Bool {
+        authenticationCheck.take()?.cancel()
+        let tokenName = grant.readOnlyTokenName
+        guard tokenName != readOnlyPermit?.tokenName else { return true }
+        readOnlyPermit = nil
+        guard let tokenName else { return true }
+        readOnlyPermit = serverState.readOnlyConnectionLimit.acquirePermit(for: tokenName)
+        return readOnlyPermit != nil
     }
 
     // MARK: - Timeouts
@@ -100,58 +102,59 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// The time after which an inactive connection is closed. Proxies and clients keep a connection open for their next
     /// request, which fails if the server closes the connection at that moment. The timeout is therefore longer between
     /// requests, so that the client usually closes first.
-    private var idleLimit: TimeAmount {
+    private var currentIdleTimeout: TimeAmount {
         let limit = serverState.limits.idleTimeout
         if isClosing { return TimeAmount(min(limit, ConnectionGuard.closingTimeout)) }
-        let isBetweenRequests = pendingResponses == 0 && !isReceiving && !hasRequestBegun && unsent == 0
+        let isBetweenRequests = pendingResponses == 0 && !isReceiving && !hasRequestBegun && lastUnsentBytes == 0
         return TimeAmount(isBetweenRequests ? max(limit, serverState.limits.keepAlive) : limit)
     }
 
-    private func checkIdle(after wait: TimeAmount) {
+    private func scheduleIdleCheck(after wait: TimeAmount) {
         idleCheck?.cancel()
-        idleCheck = context?.eventLoop.assumeIsolated().scheduleTask(in: wait) { [weak self] in self?.checkIdle() }
+        idleCheck = context?.eventLoop.assumeIsolated().scheduleTask(in: wait) { [weak self] in self?.closeIfIdle() }
     }
 
     /// Closes the connection if it has been inactive for too long. The server may take any time to handle a request,
     /// and the client may read the response slowly. The client must, however, keep sending its request and keep
     /// reading.
-    private func checkIdle() {
+    private func closeIfIdle() {
         guard let context, context.channel.isActive else { return }
-        let before = unsent
-        unsent = unsentBytes(context)
-        if unsent != before { lastActivity = .now() }
-        let limit = idleLimit
-        let idle = NIODeadline.now() - lastActivity
-        if unsent == 0, !isClosing, pendingResponses > (isReceiving ? 1 : 0) {
-            checkIdle(after: limit)
-        } else if idle >= limit, unsent == 0, pendingResponses == 0, !isReceiving, !isClosing {
-            dismiss(.idleTimeout, context)
+        let before = lastUnsentBytes
+        lastUnsentBytes = unsentBytes(context)
+        if lastUnsentBytes != before { lastActivityAt = .now() }
+        let limit = currentIdleTimeout
+        let idle = NIODeadline.now() - lastActivityAt
+        if lastUnsentBytes == 0, !isClosing, pendingResponses > (isReceiving ? 1 : 0) {
+            scheduleIdleCheck(after: limit)
+        } else if idle >= limit, lastUnsentBytes == 0, pendingResponses == 0, !isReceiving, !isClosing {
+            closeWithRejection(.idleTimeout, context)
         } else if idle >= limit {
             reportTruncatedBody(context)
             context.close(promise: nil)
         } else {
             // Check again within `idleTimeout`, because a request may begin during the wait, and that shorter timeout
             // then applies.
-            checkIdle(after: min(limit - idle, TimeAmount(serverState.limits.idleTimeout)))
+            scheduleIdleCheck(after: min(limit - idle, TimeAmount(serverState.limits.idleTimeout)))
         }
     }
 
-    private func scheduleTokenCheck() {
-        tokenCheck = context?.eventLoop.assumeIsolated().scheduleTask(in: Self.tokenTimeout) { [weak self] in
-            self?.checkToken()
+    private func scheduleAuthenticationCheck() {
+        authenticationCheck = context?.eventLoop.assumeIsolated().scheduleTask(in: Self.authenticationTimeout) {
+            [weak self] in
+            self?.closeIfUnauthenticated()
         }
     }
 
     /// Closes an unauthenticated connection if the server is near its connection limit, so that such connections cannot
     /// lock out valid clients. A request that needs no token, such as a probe, still gets its response.
-    private func checkToken() {
+    private func closeIfUnauthenticated() {
         guard let context, !isClosing else { return }
         let limit = serverState.limits.maximumConnections
         let isSending = unsentBytes(context) > 0
-        guard serverState.shutdownState.openSockets >= limit - limit / 8,
+        guard serverState.shutdownState.openSocketCount >= limit - limit / 8,
             isSending || pendingResponses <= (isReceiving ? 1 : 0)
-        else { return scheduleTokenCheck() }
-        guard isSending || isReceiving else { return dismiss(.idleTimeout, context) }
+        else { return scheduleAuthenticationCheck() }
+        guard isSending || isReceiving else { return closeWithRejection(.idleTimeout, context) }
         reportTruncatedBody(context)
         context.close(promise: nil)
     }
@@ -168,7 +171,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !isClosing, pendingRejection == nil else { return }
-        lastActivity = .now()
+        lastActivityAt = .now()
         var isHead = false
         switch unwrapInboundIn(data) {
         case .head(let head):
@@ -194,10 +197,11 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         if closesAfterNextResponse, isHead { context.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
     }
 
-    /// Waits briefly for one more request from a recently active client, and calls `dismiss` if none arrives.
+    /// Waits briefly for one more request from a recently active client, and calls `closeWithRejection` if none
+    /// arrives.
     private func awaitFinalRequest(_ context: ChannelHandlerContext) {
-        let wait = TimeAmount(ConnectionGuard.shutdownGracePeriod) - (NIODeadline.now() - lastActivity)
-        guard wait > .zero else { return dismiss(.shuttingDown, context) }
+        let wait = TimeAmount(ConnectionGuard.shutdownGracePeriod) - (NIODeadline.now() - lastActivityAt)
+        guard wait > .zero else { return closeWithRejection(.shuttingDown, context) }
         context.eventLoop.assumeIsolated().scheduleTask(in: wait) { [weak self] in
             // A request that arrives during the wait is the last one, and its response closes the connection.
             guard let self, let context = self.context, !isClosing, pendingResponses == 0 else { return }
@@ -208,15 +212,17 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// Closes a connection that has no outstanding response. The client may be sending a request at this moment, so
     /// `problem` is sent in advance as a `not_applied` response, and further input is discarded. The output is closed
     /// before the input, because a TCP reset could discard that response (RFC 9112, 9.6).
-    private func dismiss(_ problem: Problem, _ context: ChannelHandlerContext) {
-        guard !isClosing, let encoder else { return }
+    private func closeWithRejection(_ problem: Problem, _ context: ChannelHandlerContext) {
+        guard !isClosing, let encoderContext else { return }
         isClosing = true
         let id = serverState.requestIDs.make()
         let bytes = serverState.bytes(
-            of: problem.document(requestID: id), requestID: id, isHead: false, shouldClose: true)
-        encoder.writeAndFlush(NIOAny(bytes)).assumeIsolated().whenSuccess { context.close(mode: .output, promise: nil) }
+            of: problem.preparedResponse(requestID: id), requestID: id, isHead: false, shouldClose: true)
+        encoderContext.writeAndFlush(NIOAny(bytes)).assumeIsolated().whenSuccess {
+            context.close(mode: .output, promise: nil)
+        }
         idleCheck?.cancel()
-        idleCheck = context.eventLoop.assumeIsolated().scheduleTask(in: ConnectionGuard.linger) { [weak self] in
+        idleCheck = context.eventLoop.assumeIsolated().scheduleTask(in: ConnectionGuard.lingerTimeout) { [weak self] in
             guard let self, let context = self.context else { return }
             close(context: context, mode: .all, promise: nil)
         }
@@ -229,7 +235,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// be written with `send`.
     func noteRequestArrived(at time: NIODeadline) {
         pendingResponses += 1
-        lastActivity = time
+        lastActivityAt = time
     }
 
     /// Records that bytes of a request arrived, whether for the fast path or for the parser.
@@ -237,7 +243,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
 
     /// Records that part of a fast-path request arrived.
     func noteActivity() {
-        lastActivity = .now()
+        lastActivityAt = .now()
     }
 
     /// Reports a truncated body to the body's reader, which would otherwise mistake the closed connection for the end
@@ -286,26 +292,26 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         guard let problem = pendingRejection, !hasSentRejection, !isClosing else { return }
         hasSentRejection = true
         let id = serverState.requestIDs.make()
-        send(problem.document(requestID: id), requestID: id, shouldClose: true)
+        send(problem.preparedResponse(requestID: id), requestID: id, shouldClose: true)
     }
 
     // MARK: - Outbound
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        lastActivity = .now()
+        lastActivityAt = .now()
         switch unwrapOutboundIn(data) {
         case .head(var head) where closesAfterNextResponse:
             head.headers.replaceOrAdd(name: "connection", value: "close")
             if isHTTP10Client { head.version = .http1_0 }
             context.write(wrapOutboundOut(.head(head)), promise: promise)
         case .body(let body):
-            context.write(data, promise: charging(body.readableBytes, until: promise, context))
+            context.write(data, promise: chargeWrite(body.readableBytes, until: promise, context))
         case .head:
             hasPromisedKeepAlive = true
             context.write(data, promise: promise)
         case .end:
             context.write(data, promise: promise)
-            responded()
+            didCompleteResponse()
             if closesAfterNextResponse, hasPromisedKeepAlive {
                 if pendingResponses == 0 {
                     awaitFinalRequest(context)
@@ -318,67 +324,71 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     /// Writes a complete response, and then closes the connection if `shouldClose` is set.
-    func send(_ document: Document, requestID: String, isHead: Bool = false, shouldClose: Bool) {
-        guard let context, let encoder else { return }
-        let bytes: ByteBuffer = documentEncoder.encode(
-            document, requestID: requestID, isHead: isHead, shouldClose: shouldClose)
-        encoder.writeAndFlush(NIOAny(bytes), promise: charging(bytes.readableBytes, until: nil, context))
-        lastActivity = .now()
-        responded()
+    func send(_ response: PreparedResponse, requestID: String, isHead: Bool = false, shouldClose: Bool) {
+        guard let context, let encoderContext else { return }
+        let bytes: ByteBuffer = responseEncoder.encode(
+            response, requestID: requestID, isHead: isHead, shouldClose: shouldClose)
+        encoderContext.writeAndFlush(NIOAny(bytes), promise: chargeWrite(bytes.readableBytes, until: nil, context))
+        lastActivityAt = .now()
+        didCompleteResponse()
         if shouldClose { close(context: context, mode: .all, promise: nil) }
     }
 
     var canWriteChunk: Bool { !isHTTP10Client && !isClosing && context?.channel.isWritable == true }
 
     /// Writes the next chunk of a chunked response whose head has already been written.
-    func send(chunk: ByteBuffer) { encoder?.writeAndFlush(NIOAny(BodyPieces.chunk(chunk)), promise: nil) }
+    func send(chunk: ByteBuffer) { encoderContext?.writeAndFlush(NIOAny(BodyPieces.chunk(chunk)), promise: nil) }
 
     /// Like `send`, but splits the body with `BodyPieces`. The response's `lease` accounts for the body's memory.
     /// - Parameter completion: called after the last piece, unless the connection closes first.
-    func sendInPieces(_ document: Document, requestID: String, shouldClose: Bool, completion: @escaping () -> Void) {
-        let head = serverState.bytes(of: document, requestID: requestID, isHead: true, shouldClose: shouldClose)
-        encoder?.write(NIOAny(head), promise: nil)
-        sendPiece(of: document, at: 0, isChunked: document.rest != nil) { [self] in
-            responded()
+    func sendInPieces(
+        _ response: PreparedResponse, requestID: String, shouldClose: Bool, completion: @escaping () -> Void
+    ) {
+        let head = serverState.bytes(of: response, requestID: requestID, isHead: true, shouldClose: shouldClose)
+        encoderContext?.write(NIOAny(head), promise: nil)
+        sendPiece(of: response, at: 0, isChunked: response.nextPart != nil) { [self] in
+            didCompleteResponse()
             if shouldClose, let context { close(context: context, mode: .all, promise: nil) }
             completion()
         }
     }
 
-    private func sendPiece(of document: Document, at offset: Int, isChunked: Bool, completion: @escaping () -> Void) {
-        guard let context, let encoder else { return }
-        let (range, loop) = (BodyPieces.range(at: offset, of: document.body.count), context.eventLoop)
-        lastActivity = .now()
-        guard offset < document.body.count else {
+    private func sendPiece(
+        of response: PreparedResponse, at offset: Int, isChunked: Bool, completion: @escaping () -> Void
+    ) {
+        guard let context, let encoderContext else { return }
+        let (range, loop) = (BodyPieces.range(at: offset, of: response.body.count), context.eventLoop)
+        lastActivityAt = .now()
+        guard offset < response.body.count else {
             guard isChunked else { return completion() }
-            return loop.makeFutureWithTask { await document.next() }.assumeIsolated().whenSuccess { [self] next in
+            return loop.makeFutureWithTask { await response.next() }.assumeIsolated().whenSuccess { [self] next in
                 if let next { return sendPiece(of: next, at: 0, isChunked: true, completion: completion) }
-                self.encoder?.writeAndFlush(NIOAny(BodyPieces.chunk(ByteBuffer())), promise: nil)
+                self.encoderContext?.writeAndFlush(NIOAny(BodyPieces.chunk(ByteBuffer())), promise: nil)
                 completion()
             }
         }
-        let piece: ByteBuffer = isChunked ? BodyPieces.chunk(document.piece(range)) : document.piece(range)
-        encoder.writeAndFlush(NIOAny(piece)).assumeIsolated().whenSuccess { [self] in
+        let piece: ByteBuffer = isChunked ? BodyPieces.chunk(response.piece(range)) : response.piece(range)
+        encoderContext.writeAndFlush(NIOAny(piece)).assumeIsolated().whenSuccess { [self] in
             loop.assumeIsolated().execute {
-                self.sendPiece(of: document, at: range.upperBound, isChunked: isChunked, completion: completion)
+                self.sendPiece(of: response, at: range.upperBound, isChunked: isChunked, completion: completion)
             }
         }
     }
 
     /// Returns the promise to use for a write of `bytes` bytes. A large write is charged to the memory budget for
     /// responses until the socket has accepted the bytes or the connection has closed.
-    private func charging(
+    private func chargeWrite(
         _ bytes: Int, until promise: EventLoopPromise<Void>?, _ context: ChannelHandlerContext
     ) -> EventLoopPromise<Void>? {
         guard bytes > MemoryBudget.exemptBytes else { return promise }
-        let lease = MemoryLease(serverState.responses, reader: readerPermit?.reader)
-        lease.settle(at: bytes)
+        let lease = MemoryLease(serverState.responseBudget, readOnlyTokenName: readOnlyPermit?.tokenName)
+        lease.forceResize(to: bytes)
         let written = promise ?? context.eventLoop.makePromise(of: Void.self)
-        written.futureResult.whenComplete { _ in lease.settle(at: 0) }
+        written.futureResult.whenComplete { _ in lease.forceResize(to: 0) }
         return written
     }
 
-    private func responded() {
+    private func didCompleteResponse() {
         pendingResponses = max(0, pendingResponses - 1)
         guard pendingResponses == 0 else { return }
         hasRequestBegun = false
@@ -389,14 +399,14 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// them. A caller may therefore write a response and close immediately.
     func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
         if mode == .all { isClosing = true }
-        guard mode != .input, let encoder, unsentBytes(context) > 0 else {
+        guard mode != .input, let encoderContext, unsentBytes(context) > 0 else {
             return context.close(mode: mode, promise: promise)
         }
         // An empty write completes only after all earlier writes have been sent.
         let written = context.eventLoop.makePromise(of: Void.self)
         written.futureResult.assumeIsolated().whenComplete { _ in context.close(mode: mode, promise: promise) }
-        encoder.writeAndFlush(NIOAny(ByteBuffer()), promise: written)
-        checkIdle(after: idleLimit)
+        encoderContext.writeAndFlush(NIOAny(ByteBuffer()), promise: written)
+        scheduleIdleCheck(after: currentIdleTimeout)
     }
 }
 

@@ -8,7 +8,7 @@ final class EncryptionGuard: ChannelInboundHandler, RemovableChannelHandler {
     typealias OutboundOut = ByteBuffer
 
     /// Every TLS handshake begins with this byte (RFC 8446, 5.1), and no HTTP request does.
-    private static let handshake: UInt8 = 22
+    private static let tlsHandshakeByte: UInt8 = 22
 
     private let serverState: SharedServerState
     private var hasSentRejection = false
@@ -18,14 +18,15 @@ final class EncryptionGuard: ChannelInboundHandler, RemovableChannelHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let bytes = unwrapInboundIn(data)
         guard !hasSentRejection, let first = bytes.readableBytesView.first else { return }
-        guard first != EncryptionGuard.handshake else {
+        guard first != EncryptionGuard.tlsHandshakeByte else {
             context.fireChannelRead(data)
             return context.pipeline.syncOperations.removeHandler(self, promise: nil)
         }
         hasSentRejection = true
         let id = serverState.requestIDs.make()
         let response = serverState.bytes(
-            of: Problem.encryptionRequired.document(requestID: id), requestID: id, isHead: false, shouldClose: true)
+            of: Problem.encryptionRequired.preparedResponse(requestID: id), requestID: id, isHead: false,
+            shouldClose: true)
         context.writeAndFlush(wrapOutboundOut(response)).assumeIsolated().whenComplete { _ in
             context.close(promise: nil)
         }

@@ -34,8 +34,8 @@ package enum EntityTags: Hashable, Sendable {
                 throw .badRequest("bad_condition", "the entity tag is invalid; use a version in double quotes, or *")
             }
             var text = tag.dropFirst().dropLast()
-            let isJSON = text.hasASCIISuffix(Version.jsonForm)
-            if isJSON { text.removeLast(Version.jsonForm.utf8CodeUnitCount) }
+            let isJSON = text.hasASCIISuffix(Version.jsonTagSuffix)
+            if isJSON { text.removeLast(Version.jsonTagSuffix.utf8CodeUnitCount) }
             guard form == nil || isJSON == (form == .json), let version = Version(text) else { continue }
             if isWeak { weak.append(version) } else { strong.append(version) }
         }
@@ -51,7 +51,7 @@ package enum EntityTags: Hashable, Sendable {
     }
 
     /// Whether the list contains the version only as a weak tag, which `matchesStrongly` does not accept.
-    package func isOnlyWeak(_ version: Version) -> Bool {
+    package func matchesOnlyWeakly(_ version: Version) -> Bool {
         if case .versions(let strong, let weak) = self {
             !strong.contains(version) && weak.contains(version)
         } else {
@@ -70,7 +70,7 @@ package enum EntityTags: Hashable, Sendable {
 
 extension Version {
     /// The suffix that follows the version in the entity tag of a JSON response.
-    static let jsonForm: StaticString = "-json"
+    static let jsonTagSuffix: StaticString = "-json"
 
     /// The version as in the `ETag` field: its text form in double quotes.
     package var entityTag: String { "\"\(ballot.counter).\(ballot.node.rawValue).\(sequence)\"" }

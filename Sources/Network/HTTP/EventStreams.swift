@@ -26,7 +26,7 @@ package final class EventStreams: Sendable {
 
     /// Makes every stream end soon, for server shutdown. This is necessary because connections are served by separate
     /// tasks, which the shutdown of the server's own task does not cancel.
-    package func end() { isEnding.store(true, ordering: .relaxed) }
+    package func endAll() { isEnding.store(true, ordering: .relaxed) }
 
     /// Whether the calling stream must end. The code that writes a stream must check this at least twice a second.
     package var shouldEnd: Bool { isEnding.load(ordering: .relaxed) || Task.isCancelled }
@@ -45,8 +45,9 @@ package final class EventStreams: Sendable {
         }
         return EventStreams.response { writer in
             defer { withExtendedLifetime(permit) {} }
-            var granted: any ResponseBodyWriter = GrantedWriter(base: writer, isStillGranted: client.isStillGranted)
-            do { try await body(&granted) } catch is TokenRevoked {}
+            var checkingWriter: any ResponseBodyWriter = TokenCheckingWriter(
+                base: writer, isStillGranted: client.isStillGranted)
+            do { try await body(&checkingWriter) } catch is TokenRevoked {}
         }
     }
 
@@ -55,7 +56,7 @@ package final class EventStreams: Sendable {
         _ body: @escaping @Sendable (inout any ResponseBodyWriter) async throws -> Void
     ) -> Response {
         var headers: HTTPFields = [.contentType: HTTPField.eventStream.value]
-        headers.append(contentsOf: HTTPField.unbuffered)
+        headers.append(contentsOf: HTTPField.noProxyBuffering)
         return Response(
             status: .ok, headers: headers,
             body: ResponseBody { writer in
@@ -69,7 +70,7 @@ private struct TokenRevoked: Error {}
 
 /// Ends a stream when its client's token is no longer valid. The token is checked on each write, so an idle stream ends
 /// at its next keep-alive message.
-private struct GrantedWriter: ResponseBodyWriter {
+private struct TokenCheckingWriter: ResponseBodyWriter {
     var base: any ResponseBodyWriter
     let isStillGranted: @Sendable () -> Bool
 

@@ -14,5 +14,5 @@ package protocol FastPath: Sendable {
     /// before this method returns.
     func respond(
         _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
-        completion: @escaping @Sendable (Document) -> Void)
+        completion: @escaping @Sendable (PreparedResponse) -> Void)
 }

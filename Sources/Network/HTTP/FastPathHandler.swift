@@ -20,12 +20,13 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     private enum State {
         /// The next bytes are the head of a request.
-        case open
-        case receiving(RequestHead)
+        case awaitingHead
+        case receivingBody(RequestHead)
         case responding(isHead: Bool)
         /// A request is being forwarded to the general path, and this many of its bytes remain.
         case forwarding(Int)
-        case general
+        /// All further bytes of the connection go to the general path.
+        case generalPathOnly
     }
 
     /// The maximum length of a request head in bytes. Longer heads go to the parser, which has its own limits.
@@ -33,17 +34,18 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     private let routes: [FastRoute]
     /// The route of the request in progress.
-    private var current: FastRoute?
+    private var currentRoute: FastRoute?
     private let connection: ConnectionGuard
     private let serverState: SharedServerState
-    private var state = State.open
+    private var state = State.awaitingHead
     /// Unprocessed bytes: the beginning of a request, or requests that wait for an earlier response.
-    private var received = ByteBuffer()
+    private var inputBuffer = ByteBuffer()
     /// The memory reservation for a large request body, held until the response is ready.
     private var bodyLease: MemoryLease?
     private var startedAt = NIODeadline.now()
     private var isAdvancing = false
-    private var hasForwarded = false
+    /// Whether bytes were forwarded to the parser since the last `channelReadComplete` event that it received.
+    private var needsReadComplete = false
     private var isReadDeferred = false
     private var closesAfterResponse = false
     /// Whether the client has closed its side of the connection, and the later handlers have not been notified yet.
@@ -57,7 +59,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// The ID of the request in progress.
     private var requestID: String = ""
     /// Receives the response to the request in progress. One closure serves all requests, which saves allocations.
-    private var completion: @Sendable (Document) -> Void = { _ in }
+    private var completion: @Sendable (PreparedResponse) -> Void = { _ in }
 
     /// - Parameter routes: the routes that have a fast path, the most frequently used first.
     init(_ routes: [FastRoute], connection: ConnectionGuard, serverState: SharedServerState) {
@@ -69,11 +71,11 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     func handlerAdded(context: ChannelHandlerContext) {
         (self.context, channel) = (context, context.channel)
         let (loop, handler) = (context.eventLoop, NIOLoopBound(self, eventLoop: context.eventLoop))
-        completion = { document in
+        completion = { response in
             if loop.inEventLoop {
-                handler.value.finish(document)
+                handler.value.sendResponse(response)
             } else {
-                loop.execute { handler.value.finish(document) }
+                loop.execute { handler.value.sendResponse(response) }
             }
         }
     }
@@ -84,7 +86,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     /// The memory in bytes that the waiting requests use.
-    var capacity: Int { received.capacity }
+    var bufferCapacity: Int { inputBuffer.capacity }
 
     // MARK: - Inbound
 
@@ -92,12 +94,12 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         guard !connection.isClosing else { return }
         connection.noteBytesArrived()
         var bytes = unwrapInboundIn(data)
-        if received.readableBytes == 0 {
-            received = bytes
+        if inputBuffer.readableBytes == 0 {
+            inputBuffer = bytes
         } else {
             // Discarding the bytes already read keeps the buffer from growing.
-            received.discardReadBytes()
-            received.writeBuffer(&bytes)
+            inputBuffer.discardReadBytes()
+            inputBuffer.writeBuffer(&bytes)
         }
         advance(context)
     }
@@ -110,68 +112,71 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         while !connection.isClosing, step(context) {}
         isAdvancing = false
         // An idle connection keeps no receive buffer.
-        if connection.isClosing || received.readableBytes == 0 { received = ByteBuffer() }
+        if connection.isClosing || inputBuffer.readableBytes == 0 { inputBuffer = ByteBuffer() }
     }
 
     /// Advances the state machine by one step. Returns `false` if processing must wait for another event.
     private func step(_ context: ChannelHandlerContext) -> Bool {
         switch state {
-        case .open:
-            guard received.readableBytes > 0, channel?.isWritable == true else { return false }
-            return begin(context)
-        case .receiving(let head):
+        case .awaitingHead:
+            guard inputBuffer.readableBytes > 0, channel?.isWritable == true else { return false }
+            return beginRequest(context)
+        case .receivingBody(let head):
             connection.noteActivity()
-            guard connection.lastActivity - startedAt <= TimeAmount(serverState.limits.bodyTimeout) else {
+            guard connection.lastActivityAt - startedAt <= TimeAmount(serverState.limits.bodyTimeout) else {
                 rejectSlowBody(head)
                 return false
             }
-            guard let body = received.readSlice(length: head.contentLength) else { return false }
-            respond(head, body, at: connection.lastActivity, context)
+            guard let body = inputBuffer.readSlice(length: head.contentLength) else { return false }
+            respond(head, body, at: connection.lastActivityAt, context)
             return true
-        case .forwarding(let rest):
-            guard received.readableBytes > 0,
-                let part = received.readSlice(length: min(rest, received.readableBytes))
+        case .forwarding(let remaining):
+            guard inputBuffer.readableBytes > 0,
+                let part = inputBuffer.readSlice(length: min(remaining, inputBuffer.readableBytes))
             else { return false }
-            state = rest == part.readableBytes ? .open : .forwarding(rest - part.readableBytes)
+            state = remaining == part.readableBytes ? .awaitingHead : .forwarding(remaining - part.readableBytes)
             forwardToParser(part, context)
             return true
-        case .general:
-            guard received.readableBytes > 0 else { return false }
-            let all = received
-            received = ByteBuffer()
+        case .generalPathOnly:
+            guard inputBuffer.readableBytes > 0 else { return false }
+            let all = inputBuffer
+            inputBuffer = ByteBuffer()
             forwardToParser(all, context)
             return true
         case .responding: return false
         }
     }
 
-    private func begin(_ context: ChannelHandlerContext) -> Bool {
-        var whole: RequestHead.Found?
+    private func beginRequest(_ context: ChannelHandlerContext) -> Bool {
+        var parsedHead: RequestHead.ParsedHead?
         do throws(RequestHead.NeedsGeneralParser) {
             let limits = serverState.limits
             let lengthLimit = min(Self.maximumHeadLength, limits.maximumHeaderFieldLength)
-            whole = try RequestHead.find(in: received, maximumFields: limits.maximumHeaderCount)
-            guard whole?.length ?? received.readableBytes <= lengthLimit else { throw RequestHead.NeedsGeneralParser() }
+            parsedHead = try RequestHead.find(in: inputBuffer, maximumFields: limits.maximumHeaderCount)
+            guard parsedHead?.length ?? inputBuffer.readableBytes <= lengthLimit else {
+                throw RequestHead.NeedsGeneralParser()
+            }
         } catch {
-            state = .general
+            state = .generalPathOnly
             return true
         }
-        guard var found = whole.take() else { return false }
-        guard found.isPlain, connection.hasNoPendingResponses,
-            found.head.clusterID.map({ serverState.cluster.recognizes($0) }) ?? true,
-            let fast = routes.first(where: { $0.route.handles(found.head.path) }),
-            found.head.contentLength <= fast.path.maximumBodyLength, fast.path.handles(found.head),
-            fast.route.supportsInputs(found.head), isAccepted(found.head.host), isAdmitted(&found.head, fast.route)
+        guard var found = parsedHead.take() else { return false }
+        guard found.isFastPathEligible, connection.hasNoPendingResponses,
+            found.head.clusterID.map({ serverState.clusterGuard.matchesCachedID($0) }) ?? true,
+            let fastRoute = routes.first(where: { $0.route.handles(found.head.path) }),
+            found.head.contentLength <= fastRoute.fastPath.maximumBodyLength, fastRoute.fastPath.handles(found.head),
+            fastRoute.route.supportsInputs(found.head), acceptsHost(found.head.host),
+            authorize(&found.head, fastRoute.route)
         else {
             // Bytes that follow a client's last request are left for the parser to reject.
-            state = found.head.shouldClose ? .general : .forwarding(found.length + found.head.contentLength)
+            state = found.head.shouldClose ? .generalPathOnly : .forwarding(found.length + found.head.contentLength)
             return true
         }
-        current = fast
-        received.moveReaderIndex(forwardBy: found.length)
+        currentRoute = fastRoute
+        inputBuffer.moveReaderIndex(forwardBy: found.length)
         startedAt = .now()
-        guard let body = received.readSlice(length: found.head.contentLength) else {
-            state = .receiving(found.head)
+        guard let body = inputBuffer.readSlice(length: found.head.contentLength) else {
+            state = .receivingBody(found.head)
             return true
         }
         respond(found.head, body, at: startedAt, context)
@@ -179,11 +184,11 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     private func forwardToParser(_ part: ByteBuffer, _ context: ChannelHandlerContext) {
-        hasForwarded = true
+        needsReadComplete = true
         context.fireChannelRead(wrapInboundOut(part))
     }
 
-    private func isAccepted(_ host: String?) -> Bool {
+    private func acceptsHost(_ host: String?) -> Bool {
         guard let host else { return false }
         if host == acceptedHost { return true }
         guard serverState.hosts.accepts(host) else { return false }
@@ -193,8 +198,8 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     /// Whether the sender's token permits the request. If it does, sets `head.grant`. If not, the general path sends
     /// the error.
-    private func isAdmitted(_ head: inout RequestHead, _ route: Route) -> Bool {
-        guard let grant = serverState.security.admit(head, route.access), connection.assign(to: grant) else {
+    private func authorize(_ head: inout RequestHead, _ route: Route) -> Bool {
+        guard let grant = serverState.security.authorize(head, route.access), connection.admit(for: grant) else {
             return false
         }
         head.grant = grant
@@ -209,44 +214,45 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         if head.shouldClose { closesAfterResponse = true }
         requestID = head.requestID ?? serverState.requestIDs.make()
         if case let cost = body.readableBytes * BodyReader.costPerByte, cost > MemoryBudget.exemptBytes {
-            bodyLease = MemoryLease(serverState.bodies, reader: head.grant.reader)
+            bodyLease = MemoryLease(serverState.requestBodyBudget, readOnlyTokenName: head.grant.readOnlyTokenName)
             guard bodyLease?.reserve(cost) == true else {
-                return finish(Problem.bodiesFull.document(requestID: requestID))
+                return sendResponse(Problem.requestMemoryExhausted.preparedResponse(requestID: requestID))
             }
         }
-        current?.path.respond(head, body: body, requestID: requestID, on: context.eventLoop, completion: completion)
+        currentRoute?.fastPath.respond(
+            head, body: body, requestID: requestID, on: context.eventLoop, completion: completion)
     }
 
     private func rejectSlowBody(_ head: RequestHead) {
         state = .responding(isHead: head.method == .head)
         closesAfterResponse = true
         requestID = head.requestID ?? serverState.requestIDs.make()
-        finish(Problem.bodyTooSlow.document(requestID: requestID))
+        sendResponse(Problem.bodyTooSlow.preparedResponse(requestID: requestID))
     }
 
     /// Forwards the event to the later handlers only if this read passed data to them.
     func channelReadComplete(context: ChannelHandlerContext) {
-        if exchange(&hasForwarded, with: false) { return context.fireChannelReadComplete() }
+        if exchange(&needsReadComplete, with: false) { return context.fireChannelReadComplete() }
         // The later handlers are idle, so they have no reason to delay the next read. Request the read here, so that
         // the channel need not pass its own read request through all of those handlers.
-        if case .responding = state, received.readableBytes == 0 { context.read() }
+        if case .responding = state, inputBuffer.readableBytes == 0 { context.read() }
     }
 
     func read(context: ChannelHandlerContext) {
-        if isBusy, received.readableBytes > 0 { isReadDeferred = true } else { context.read() }
+        if isBusy, inputBuffer.readableBytes > 0 { isReadDeferred = true } else { context.read() }
     }
 
     // MARK: - Outbound
 
-    private func finish(_ document: Document) {
+    private func sendResponse(_ response: PreparedResponse) {
         bodyLease = nil
         guard case .responding(let isHead) = state, channel?.isActive == true else { return }
         // No other request begins while the response is being written. The channel may close during the write.
         let (shouldClose, status) = (
-            closesAfterResponse || serverState.shutdownState.isShuttingDown, document.status.code
+            closesAfterResponse || serverState.shutdownState.isShuttingDown, response.status.code
         )
-        guard isHead || document.body.count <= BodyPieces.length && document.rest == nil else {
-            return connection.sendInPieces(document, requestID: requestID, shouldClose: shouldClose) { [self] in
+        guard isHead || response.body.count <= BodyPieces.maximumLength && response.nextPart == nil else {
+            return connection.sendInPieces(response, requestID: requestID, shouldClose: shouldClose) { [self] in
                 // Server shutdown may have begun after the head was sent.
                 if closesAfterResponse, !shouldClose {
                     context?.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
@@ -254,15 +260,15 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
                 didSend(status: status)
             }
         }
-        connection.send(document, requestID: requestID, isHead: isHead, shouldClose: shouldClose)
+        connection.send(response, requestID: requestID, isHead: isHead, shouldClose: shouldClose)
         didSend(status: status)
     }
 
     private func didSend(status: Int) {
-        if case .responding = state { state = .open }
-        serverState.metrics.count(
-            label: current?.label ?? 0, status: status,
-            microseconds: UInt64((connection.lastActivity - startedAt).nanoseconds / 1_000))
+        if case .responding = state { state = .awaitingHead }
+        serverState.metrics.recordRequest(
+            labelIndex: currentRoute?.labelIndex ?? 0, status: status,
+            microseconds: UInt64((connection.lastActivityAt - startedAt).nanoseconds / 1_000))
         if !isAdvancing, let context { resume(context) }
     }
 
@@ -274,8 +280,8 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// Resumes processing the buffered bytes.
     private func resume(_ context: ChannelHandlerContext) {
         advance(context)
-        if hasForwarded {
-            hasForwarded = false
+        if needsReadComplete {
+            needsReadComplete = false
             context.fireChannelReadComplete()
         }
         guard !isBusy else { return }
@@ -293,8 +299,8 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var isBusy: Bool {
         switch state {
         case .responding: true
-        case .open: received.readableBytes > 0 && channel?.isWritable == false
-        case .receiving, .forwarding, .general: false
+        case .awaitingHead: inputBuffer.readableBytes > 0 && channel?.isWritable == false
+        case .receivingBody, .forwarding, .generalPathOnly: false
         }
     }
 
@@ -303,7 +309,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if event is ChannelShouldQuiesceEvent { closesAfterResponse = true }
         switch (event, state) {
-        case (is ChannelShouldQuiesceEvent, .receiving), (is ChannelShouldQuiesceEvent, .responding):
+        case (is ChannelShouldQuiesceEvent, .receivingBody), (is ChannelShouldQuiesceEvent, .responding):
             break
         case (let event as ChannelEvent, _) where event == .inputClosed && isBusy:
             isInputClosed = true
@@ -313,8 +319,8 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        received = ByteBuffer()
-        state = .general
+        inputBuffer = ByteBuffer()
+        state = .generalPathOnly
         context.fireChannelInactive()
     }
 }

@@ -2,20 +2,20 @@ package import HTTPTypes
 
 extension HTTPField.Name {
     /// The node that sent the response.
-    package static let kvServedBy = fixed("KV-Served-By")
+    package static let kvServedBy = literal("KV-Served-By")
     /// The leader that executed the request.
-    package static let kvLeader = fixed("KV-Leader")
+    package static let kvLeader = literal("KV-Leader")
     /// When a raw value expires, in milliseconds since 1970.
-    package static let kvExpiresAt = fixed("KV-Expires-At")
+    package static let kvExpiresAt = literal("KV-Expires-At")
     /// The ID of the cluster that a request is intended for.
-    static let kvClusterID = fixed("KV-Cluster-ID")
-    package static let requestID = fixed("X-Request-Id")
-    package static let lastEventID = fixed("Last-Event-ID")
-    static let frameOptions = fixed("X-Frame-Options")
-    static let referrerPolicy = fixed("Referrer-Policy")
-    package static let host = fixed("Host")
+    static let kvClusterID = literal("KV-Cluster-ID")
+    package static let requestID = literal("X-Request-Id")
+    package static let lastEventID = literal("Last-Event-ID")
+    static let frameOptions = literal("X-Frame-Options")
+    static let referrerPolicy = literal("Referrer-Policy")
+    package static let host = literal("Host")
 
-    private static func fixed(_ name: String) -> HTTPField.Name {
+    private static func literal(_ name: String) -> HTTPField.Name {
         guard let name = HTTPField.Name(name) else { preconditionFailure("a field name of our own is valid") }
         return name
     }
@@ -30,7 +30,7 @@ extension HTTPField {
 
     /// The security headers. They are sent with every response, including errors, because a browser must never
     /// interpret a stored value as a page or a script.
-    static let security: [HTTPField] = [
+    static let securityHeaders: [HTTPField] = [
         HTTPField(name: .xContentTypeOptions, value: "nosniff"),
         HTTPField(name: .contentSecurityPolicy, value: "default-src 'self'"),
         HTTPField(name: .referrerPolicy, value: "no-referrer"),
@@ -42,6 +42,6 @@ extension HTTPField {
 extension HTTPField {
     /// The header that disables proxy buffering of a streamed response. By default, nginx delays a response until its
     /// buffer is full.
-    package static let unbuffered: [HTTPField] =
+    package static let noProxyBuffering: [HTTPField] =
         Name("X-Accel-Buffering").map { [HTTPField(name: $0, value: "no")] } ?? []
 }

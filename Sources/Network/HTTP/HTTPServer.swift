@@ -22,29 +22,33 @@ package struct HTTPServer: Service {
     /// - Parameters:
     ///   - port: 0 selects any free port.
     ///   - hosts: the host names that clients may use for this server.
-    ///   - responses: the memory budget for responses. If `routes` has fast paths, pass the budget that they use.
+    ///   - responseBudget: the memory budget for responses. If `routes` has fast paths, pass the budget that they use.
     ///   - clusterID: looks up the ID to compare `KV-Cluster-ID` with; returns `nil` without a cluster map.
     ///   - deliverAudit: adds an audit record to the event log. If it returns `false`, the next heartbeat carries the
     ///     record.
     ///   - onBound: receives the port before the first request is served.
     package init(
         host: String, port: Int, limits: HTTPServerLimits, hosts: AcceptedHosts = AcceptedHosts(),
-        security: ServerSecurity, routes: Routes, responses: MemoryBudget? = nil, eventLoopGroup: any EventLoopGroup,
+        security: ServerSecurity, routes: Routes, responseBudget: MemoryBudget? = nil,
+        eventLoopGroup: any EventLoopGroup,
         logger: Logger, clusterID: @escaping @Sendable () async -> String? = { nil },
-        gate: CertificateGate = CertificateGate(),
+        certificateGate: CertificateGate = CertificateGate(),
         deliverAudit: @escaping @Sendable (AuditRecord) async -> Bool = { _ in false },
         onBound: @escaping @Sendable (Int) async -> Void
     ) {
         self.host = host
         self.port = port
         self.routes = routes
-        let responses = responses ?? MemoryBudget(limit: limits.maximumResponseBytes)
-        let bodies = MemoryBudget(limit: limits.maximumRequestBytes)
+        let responseBudget = responseBudget ?? MemoryBudget(limit: limits.maximumResponseBytes)
+        let requestBodyBudget = MemoryBudget(limit: limits.maximumRequestBytes)
         serverState = SharedServerState(
             limits: limits, hosts: hosts,
-            metrics: RequestMetrics(labels: routes.labels, security: security, responses: responses, bodies: bodies),
-            security: security, responses: responses, bodies: bodies, cluster: ClusterGuard(clusterID),
-            gate: gate, deliverAudit: deliverAudit)
+            metrics: RequestMetrics(
+                labels: routes.labels, security: security, responseBudget: responseBudget,
+                requestBodyBudget: requestBodyBudget),
+            security: security, responseBudget: responseBudget, requestBodyBudget: requestBodyBudget,
+            clusterGuard: ClusterGuard(clusterID),
+            certificateGate: certificateGate, deliverAudit: deliverAudit)
         self.eventLoopGroup = eventLoopGroup
         self.logger = logger
         self.onBound = onBound
@@ -65,29 +69,29 @@ package struct HTTPServer: Service {
     }
 
     private func serve(onCreation: (AnyObject) -> Void) async throws {
-        var quiet = logger
-        quiet.logLevel = max(logger.logLevel, .notice)
+        var quietLogger = logger
+        quietLogger.logLevel = max(logger.logLevel, .notice)
         let builder = HTTPServerBuilder { responder in
             let base = HTTP1Channel(responder: responder, configuration: channelConfiguration)
             try HTTPCodec.verify { base.setup(channel: $0, logger: logger) }
-            return ConnectionChannel(base: base, serverState: serverState, fast: routes.fast)
+            return ConnectionChannel(base: base, serverState: serverState, fastRoutes: routes.fastRoutes)
         }
         let service = try builder.buildServer(
             configuration: ServerConfiguration(
                 address: .hostname(host, port: port), backlog: 1_024,
                 availableConnectionsDelegate: MaximumAvailableConnections(
-                    serverState.limits.maximumConnections, logger: quiet)),
-            eventLoopGroup: eventLoopGroup, logger: quiet,
+                    serverState.limits.maximumConnections, logger: quietLogger)),
+            eventLoopGroup: eventLoopGroup, logger: quietLogger,
             responder: { request, writer, channel in try await handle(request, writer, channel) },
             onServerRunning: { channel in
                 channel.eventLoop.execute { channel.closeOnExec() }
-                ListenBacklog.take(whenCloses: channel, serverState)
+                ListenBacklog.respondToPendingClients(afterClosing: channel, serverState)
                 await onBound(channel.localAddress?.port ?? port)
             })
         onCreation(service as AnyObject)
         do {
             try await service.run()
-            await serverState.shutdownState.awaitSockets()
+            await serverState.shutdownState.waitForSocketsToClose()
         } catch let error as IOError {
             throw HTTPServerError(host: host, port: port, errno: error.errnoCode)
         }
@@ -95,7 +99,7 @@ package struct HTTPServer: Service {
 
     /// Makes every response close its connection from now on. Call this some time before a graceful shutdown, while
     /// requests are still accepted.
-    package func windDown() { serverState.shutdownState.begin() }
+    package func stopKeepAlive() { serverState.shutdownState.begin() }
 
     private var channelConfiguration: HTTP1Channel.Configuration {
         let limits = serverState.limits
@@ -110,12 +114,12 @@ package struct HTTPServer: Service {
         let clientRequestID = raw.head.headerFields[.requestID]
         let id = clientRequestID.flatMap { RequestIDs.isValid($0) ? $0 : nil } ?? serverState.requestIDs.make()
         var request = RequestContext(raw, id: id, over: channel, serverState: serverState)
-        let (route, label) = routes.find(request.path)
+        let (route, labelIndex) = routes.find(request.path)
         var response = await respond(&request, route, channel)
-        serverState.complete(&response.headers, requestID: id)
+        serverState.addCommonHeaders(&response.headers, requestID: id)
         // Close the connection if the body is too long or too slow, because the rest of that body is not read.
         let shouldClose =
-            request.body.hasMore && (response.status == .contentTooLarge || response.status == .requestTimeout)
+            request.body.hasUnreadBytes && (response.status == .contentTooLarge || response.status == .requestTimeout)
         if shouldClose || request.closesConnection { response.headers.append(.connectionClose) }
         let omitsBody = request.method == .head || response.status == .notModified || response.status == .noContent
         do {
@@ -123,36 +127,37 @@ package struct HTTPServer: Service {
         } catch {
             // An incomplete response must close the connection. The original error is not rethrown, because it may
             // concern another connection, such as the connection to a node.
-            throw ConnectionEnd()
+            throw CloseConnection()
         }
         // Release the reservation, because `ConnectionGuard` now charges the bytes that the client has not read.
-        request.lease.settle(at: 0)
-        serverState.metrics.count(
-            label: label, status: response.status.code,
+        request.lease.forceResize(to: 0)
+        serverState.metrics.recordRequest(
+            labelIndex: labelIndex, status: response.status.code,
             microseconds: UInt64((NIODeadline.now() - started).nanoseconds / 1_000))
-        if request.body.hasMore {
+        if request.body.hasUnreadBytes {
             let isReusable = try await request.body.discardRest()
-            if shouldClose || !isReusable { throw ConnectionEnd() }
+            if shouldClose || !isReusable { throw CloseConnection() }
         }
-        if request.closesConnection { throw ConnectionEnd() }
+        if request.closesConnection { throw CloseConnection() }
     }
 
     private func respond(_ request: inout RequestContext, _ route: Route, _ channel: any Channel) async -> Response {
         do {
             // Check the cluster ID first, because the client would assume that any other rejection came from its own
             // cluster.
-            try await serverState.cluster.check(request.headers[.kvClusterID])
+            try await serverState.clusterGuard.check(request.headers[.kvClusterID])
             try OriginGuard.check(request, serverState.hosts)
             try request.requirePlainBody()
             request.admit(
-                try await serverState.security.admit(request, route.access, over: channel), to: route, serverState)
+                try await serverState.security.authorize(request, route.access, over: channel), to: route, serverState)
             if let certificates = serverState.security.certificates, request.grant.isProcess,
-                let response = try await serverState.gate.check(&request, route.access, over: channel, certificates)
+                let response = try await serverState.certificateGate.check(
+                    &request, route.access, over: channel, certificates)
             {
                 return response
             }
-            if serverState.security.access != nil, route.access != .nothing,
-                try await !assign(channel, to: request.grant)
+            if serverState.security.access != nil, route.access != .unauthenticated,
+                try await !admitConnection(channel, for: request.grant)
             {
                 request.closesConnection = true
                 throw Problem.tooManyConnections
@@ -163,12 +168,12 @@ package struct HTTPServer: Service {
                 }
             }
             try await route.inputs(of: request.method)?.check(request)
-            let response = try await perform(&request, route, channel)
+            let response = try await runRoute(&request, route, channel)
             let length = response.body.contentLength ?? 0
             // Only a GET can still be rejected here. Other methods may already have changed data, so their endpoints
             // reserve memory beforehand.
             if request.method == .get { try request.lease.require(length) }
-            request.lease.settle(at: length)
+            request.lease.forceResize(to: length)
             return response
         } catch let problem as Problem {
             return problem.response(requestID: request.id)
@@ -182,25 +187,25 @@ package struct HTTPServer: Service {
         }
     }
 
-    private func perform(_ request: inout RequestContext, _ route: Route, _ channel: any Channel) async throws
+    private func runRoute(_ request: inout RequestContext, _ route: Route, _ channel: any Channel) async throws
         -> Response
     {
         guard let audit = AuditedRequest(request.method, path: request.path, query: request.query) else {
             return try await route.respond(request)
         }
-        try await audit.identify(request, over: channel, serverState)
+        try await audit.identifyClient(request, over: channel, serverState)
         request.audit = audit
         return try await audit.perform(request, route, serverState, logger)
     }
 
-    private func assign(_ channel: any Channel, to grant: Grant) async throws -> Bool {
-        let assign: @Sendable () -> Bool = {
+    private func admitConnection(_ channel: any Channel, for grant: Grant) async throws -> Bool {
+        let admit: @Sendable () -> Bool = {
             // A closed connection has no handlers, and need not count against the limit.
-            (try? channel.pipeline.syncOperations.handler(type: ConnectionGuard.self))?.assign(to: grant) ?? true
+            (try? channel.pipeline.syncOperations.handler(type: ConnectionGuard.self))?.admit(for: grant) ?? true
         }
-        return channel.eventLoop.inEventLoop ? assign() : try await channel.eventLoop.submit(assign).get()
+        return channel.eventLoop.inEventLoop ? admit() : try await channel.eventLoop.submit(admit).get()
     }
 }
 
 /// An error that is thrown after a response in order to close the connection.
-private struct ConnectionEnd: Error {}
+private struct CloseConnection: Error {}

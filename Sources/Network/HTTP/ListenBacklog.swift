@@ -16,14 +16,14 @@ enum ListenBacklog {
 
     /// Keeps the listening socket open after its channel closes, until the clients in its backlog have received a
     /// response.
-    static func take(whenCloses channel: any Channel, _ serverState: SharedServerState) {
-        let copy = channel.eventLoop.submit {
+    static func respondToPendingClients(afterClosing channel: any Channel, _ serverState: SharedServerState) {
+        let duplicateDescriptor = channel.eventLoop.submit {
             try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
                 fcntl($0, F_DUPFD_CLOEXEC, 0)
             }
         }
         serverState.shutdownState.socketOpened()
-        channel.closeFuture.and(copy).whenComplete { result in
+        channel.closeFuture.and(duplicateDescriptor).whenComplete { result in
             queue.async {
                 if case .success((_, let socket?)) = result, socket >= 0 { respond(socket, serverState) }
                 serverState.shutdownState.socketClosed()
@@ -55,7 +55,7 @@ enum ListenBacklog {
         // A TLS server cannot respond before a TLS handshake, so it only closes the connections.
         if serverState.security.certificates == nil {
             let id = serverState.requestIDs.make()
-            let document = Problem.shuttingDown.document(requestID: id)
+            let document = Problem.shuttingDown.preparedResponse(requestID: id)
             let bytes = serverState.bytes(of: document, requestID: id, isHead: false, shouldClose: true)
             let notified = clients.filter { sendAndHalfClose($0, Array(bytes.readableBytesView)) }
             let deadline = NIODeadline.now() + timeout

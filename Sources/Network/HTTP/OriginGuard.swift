@@ -18,7 +18,7 @@ enum OriginGuard {
         case .get, .head: return
         default: break
         }
-        if let origin = request.headers[.origin], !isSame(origin, host: request.host) {
+        if let origin = request.headers[.origin], !isSameOrigin(origin, host: request.host) {
             throw Problem(.forbidden, "foreign_origin", "cross-origin browser requests are not allowed")
         }
         guard request.method == .post, let type = request.mediaType else { return }
@@ -31,7 +31,7 @@ enum OriginGuard {
         }
     }
 
-    private static func isSame(_ origin: String, host: String?) -> Bool {
+    private static func isSameOrigin(_ origin: String, host: String?) -> Bool {
         guard let host else { return false }
         return origin.lowercased() == "http://\(host.lowercased())"
             || origin.lowercased() == "https://\(host.lowercased())"

@@ -18,7 +18,9 @@ package struct Problem: Error, Sendable {
     /// A human-readable message. It never contains a stored value.
     package var detail: String
     package var outcome: Outcome?
+    /// The number of replicas that acknowledged the operation.
     package var acked: Int?
+    /// The number of replicas whose acknowledgement the operation requires.
     package var required: Int?
     /// Headers specific to this response, such as `Allow` or `Retry-After`.
     package var headers: HTTPFields
@@ -89,14 +91,14 @@ package struct Problem: Error, Sendable {
             + String(decoding: detail.utf8.suffix(500), as: UTF8.self)
     }
 
-    package func response(requestID: String) -> Response { document(requestID: requestID).response }
+    package func response(requestID: String) -> Response { preparedResponse(requestID: requestID).response }
 
-    package func document(requestID: String) -> Document {
+    package func preparedResponse(requestID: String) -> PreparedResponse {
         var json = JSONWriter(capacity: 384)
         json.beginObject()
         write(to: &json, requestID: requestID)
         json.endObject()
-        return Document(
+        return PreparedResponse(
             status, leader: leader, contentType: .problemJSON, fields: Array(headers), body: json.finishBytes())
     }
 }
@@ -130,7 +132,7 @@ extension Problem {
             outcome: .notApplied)
     }
 
-    static let bodyCutOff = Problem(
+    static let bodyTruncated = Problem(
         .badRequest, "body_cut_off", "the connection closed before the request body was complete", outcome: .notApplied)
 
     static let bodyTooSlow = Problem(
@@ -149,9 +151,9 @@ extension Problem {
         "the connection timed out before a request arrived; retry on a new connection",
         outcome: .notApplied)
 
-    package static let responsesFull = serviceUnavailable("overloaded", MemoryBudget.exhaustedMessage)
+    package static let responseMemoryExhausted = serviceUnavailable("overloaded", MemoryBudget.exhaustedMessage)
 
-    static let bodiesFull = serviceUnavailable(
+    static let requestMemoryExhausted = serviceUnavailable(
         "overloaded", "the server has reached its memory limit for request bodies; retry later")
 
     static let tooManyConnections = serviceUnavailable(
@@ -167,6 +169,6 @@ extension MemoryLease {
     /// - Throws: 503 `not_applied` if the budget is exhausted. Do not let this error fail a write that has already been
     ///   submitted.
     package func require(_ bytes: Int) throws(Problem) {
-        guard reserve(bytes) else { throw .responsesFull }
+        guard reserve(bytes) else { throw .responseMemoryExhausted }
     }
 }

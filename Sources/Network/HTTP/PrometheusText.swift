@@ -9,6 +9,7 @@ package struct PrometheusText {
 
     package init() {}
 
+    /// Writes the `HELP` and `TYPE` lines that begin a metric family.
     package mutating func family(_ name: String, _ help: String, _ type: String) {
         let help = help.replacing("\\", with: "\\\\").replacing("\n", with: "\\n")
         text += "# HELP \(name) \(help)\n# TYPE \(name) \(type)\n"

@@ -2,8 +2,8 @@
 package struct QueryParameters: Sendable {
     private var parameters: [(name: String, value: [UInt8])] = []
 
-    /// Decodes `query`, the part after the `?`. `known` are the names that the route accepts.
-    package init(_ query: Substring?, known: [String]) throws(Problem) {
+    /// Decodes `query`, the part after the `?`. `allowed` are the names that the route accepts.
+    package init(_ query: Substring?, allowed: [String]) throws(Problem) {
         guard let query, !query.isEmpty else { return }
         for pair in query.utf8.split(separator: UInt8(ascii: "&")) {
             let equals = pair.firstIndex(of: UInt8(ascii: "="))
@@ -16,13 +16,13 @@ package struct QueryParameters: Sendable {
                     "bad_query",
                     "the query contains a '%' that is not followed by two hexadecimal digits; encode '%' as %25")
             }
-            try add(String(decoding: name, as: UTF8.self), value, known)
+            try add(String(decoding: name, as: UTF8.self), value, allowed)
         }
     }
 
-    private mutating func add(_ name: String, _ value: [UInt8], _ known: [String]) throws(Problem) {
-        guard known.contains(name) else {
-            let accepted = known.isEmpty ? "no parameters" : known.joined(separator: ", ")
+    private mutating func add(_ name: String, _ value: [UInt8], _ allowed: [String]) throws(Problem) {
+        guard allowed.contains(name) else {
+            let accepted = allowed.isEmpty ? "no parameters" : allowed.joined(separator: ", ")
             throw .badRequest(
                 "unknown_parameter", "the parameter \"\(name.prefix(64))\" is unknown; this path accepts \(accepted)")
         }

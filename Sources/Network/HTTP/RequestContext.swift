@@ -20,7 +20,7 @@ package struct RequestContext {
     private let channel: any Channel
     /// The connection's event loop.
     package var loop: any EventLoop { channel.eventLoop }
-    package var streamOutlet: StreamOutlet? { StreamOutlet(channel) }
+    package var directStreamWriter: DirectStreamWriter? { DirectStreamWriter(channel) }
     /// The reservation for the response in the server's memory budget.
     package private(set) var lease: MemoryLease
     /// This server's request metrics.
@@ -46,12 +46,12 @@ package struct RequestContext {
         headers = request.head.headerFields
         host = request.head.authority
         metrics = serverState.metrics
-        lease = MemoryLease(serverState.responses)
+        lease = MemoryLease(serverState.responseBudget)
         self.id = id
         let target = RequestContext.originForm(request.head.path ?? "")
-        if let mark = target.utf8.firstIndex(of: UInt8(ascii: "?")) {
-            path = target[..<mark]
-            query = target[target.utf8.index(after: mark)...]
+        if let questionMark = target.utf8.firstIndex(of: UInt8(ascii: "?")) {
+            path = target[..<questionMark]
+            query = target[target.utf8.index(after: questionMark)...]
         } else {
             path = target
             query = nil
@@ -63,10 +63,13 @@ package struct RequestContext {
     /// token's leases count against its share of the budgets.
     mutating func admit(_ grant: Grant, to route: Route, _ serverState: SharedServerState) {
         self.grant = grant
-        if let reader = grant.reader { lease = MemoryLease(serverState.responses, reader: reader) }
-        guard body.hasMore else { return }
+        if let tokenName = grant.readOnlyTokenName {
+            lease = MemoryLease(serverState.responseBudget, readOnlyTokenName: tokenName)
+        }
+        guard body.hasUnreadBytes else { return }
         body.lease = MemoryLease(
-            route.access == .process ? serverState.processBodies : serverState.bodies, reader: grant.reader)
+            route.access == .clusterProcess ? serverState.clusterProcessBodyBudget : serverState.requestBodyBudget,
+            readOnlyTokenName: grant.readOnlyTokenName)
     }
 
     /// The media type of the body in lower case without its parameters; `nil` when the request names none.
@@ -75,7 +78,7 @@ package struct RequestContext {
     }
 
     /// - Throws: 405, listing `methods`, if this request's method is not among them.
-    package func allow(_ methods: HTTPRequest.Method...) throws(Problem) {
+    package func requireMethod(_ methods: HTTPRequest.Method...) throws(Problem) {
         guard !methods.contains(method) else { return }
         throw .methodNotAllowed(methods.map(\.rawValue).joined(separator: ", "))
     }
@@ -101,9 +104,9 @@ package struct RequestContext {
     /// The path and query of a request target, which may also be `http://host/path?query`, as sent to a proxy.
     private static func originForm(_ target: String) -> Substring {
         guard !target.hasPrefix("/"), let scheme = target.range(of: "://") else { return target[...] }
-        let rest = target[scheme.upperBound...]
-        guard let slash = rest.firstIndex(of: "/") else { return "/" }
-        return rest[slash...]
+        let afterScheme = target[scheme.upperBound...]
+        guard let slash = afterScheme.firstIndex(of: "/") else { return "/" }
+        return afterScheme[slash...]
     }
 }
 

@@ -9,13 +9,13 @@ internal import NIOCore
 /// see different requests in the same bytes.
 extension RequestHead {
     /// A complete head.
-    struct Found {
+    struct ParsedHead {
         var head: RequestHead
         /// The length in bytes, including the empty line. A body of `head.contentLength` bytes follows.
         var length: Int
         /// Whether the head needs none of the checks that only the general path makes. For example, it has no `Origin`,
         /// form content type or repeated field.
-        var isPlain: Bool
+        var isFastPathEligible: Bool
     }
 
     /// Thrown when the general parser must decide whether the bytes are a request, and where the request ends.
@@ -24,9 +24,9 @@ extension RequestHead {
     /// Parses the head at the beginning of `buffer`; `nil` while it is incomplete. Costs one pass over the head.
     /// - Throws: `NeedsGeneralParser` for syntax that this parser does not accept, or for more than `maximumFields`
     ///   fields, which the general parser then rejects.
-    static func find(in buffer: ByteBuffer, maximumFields: Int) throws(NeedsGeneralParser) -> Found? {
+    static func find(in buffer: ByteBuffer, maximumFields: Int) throws(NeedsGeneralParser) -> ParsedHead? {
         try buffer.withUnsafeReadableBytes { bytes throws(NeedsGeneralParser) in
-            var reader = HeadReader(bytes: bytes, fieldsLeft: maximumFields)
+            var reader = HeadReader(bytes: bytes, remainingFieldCount: maximumFields)
             return try reader.read()
         }
     }
@@ -34,39 +34,39 @@ extension RequestHead {
 
 private struct HeadReader {
     let bytes: UnsafeRawBufferPointer
-    private var next = 0
-    private var fieldsLeft: Int
-    private var hasLength = false
-    private var isPlain = true
+    private var position = 0
+    private var remainingFieldCount: Int
+    private var hasContentLength = false
+    private var isFastPathEligible = true
 
-    init(bytes: UnsafeRawBufferPointer, fieldsLeft: Int) {
+    init(bytes: UnsafeRawBufferPointer, remainingFieldCount: Int) {
         self.bytes = bytes
-        self.fieldsLeft = fieldsLeft
+        self.remainingFieldCount = remainingFieldCount
     }
 
-    mutating func read() throws(RequestHead.NeedsGeneralParser) -> RequestHead.Found? {
-        var start: RequestHead? = try requestLine()
+    mutating func read() throws(RequestHead.NeedsGeneralParser) -> RequestHead.ParsedHead? {
+        var start: RequestHead? = try readRequestLine()
         guard var head = start.take() else { return nil }
-        while let line = try line() {
+        while let line = try readLine() {
             if line.isEmpty {
                 guard head.host != nil else { throw RequestHead.NeedsGeneralParser() }
                 if let id = head.requestID, !RequestIDs.isValid(id) { head.requestID = nil }
                 // Leave possible HTML form posts to the general path, which rejects them.
                 if head.method == .post, head.contentType ?? "application/json" != "application/json" {
-                    isPlain = false
+                    isFastPathEligible = false
                 }
-                return RequestHead.Found(head: head, length: next, isPlain: isPlain)
+                return RequestHead.ParsedHead(head: head, length: position, isFastPathEligible: isFastPathEligible)
             }
-            fieldsLeft -= 1
-            guard fieldsLeft >= 0 else { throw RequestHead.NeedsGeneralParser() }
-            try field(line, &head)
+            remainingFieldCount -= 1
+            guard remainingFieldCount >= 0 else { throw RequestHead.NeedsGeneralParser() }
+            try readField(line, &head)
         }
         return nil
     }
 
     /// The next line without its terminator, or `nil` while it is incomplete.
-    private mutating func line() throws(RequestHead.NeedsGeneralParser) -> Range<Int>? {
-        let start = next
+    private mutating func readLine() throws(RequestHead.NeedsGeneralParser) -> Range<Int>? {
+        let start = position
         var end = start
         while end < bytes.count {
             if bytes.count - end >= 8 {
@@ -85,7 +85,7 @@ private struct HeadReader {
         }
         guard end + 1 < bytes.count else { return nil }
         guard bytes[end + 1] == UInt8(ascii: "\n") else { throw RequestHead.NeedsGeneralParser() }
-        next = end + 2
+        position = end + 2
         return start..<end
     }
 
@@ -94,32 +94,34 @@ private struct HeadReader {
     }
 
     /// Parses `METHOD /target HTTP/1.1`.
-    private mutating func requestLine() throws(RequestHead.NeedsGeneralParser) -> RequestHead? {
+    private mutating func readRequestLine() throws(RequestHead.NeedsGeneralParser) -> RequestHead? {
         // Parse the method first, so that bytes that cannot begin a method are rejected before the line is complete.
-        let method = try method()
-        guard let line = try line() else { return nil }
+        let method = try readMethod()
+        guard let line = try readLine() else { return nil }
         let version: StaticString = " HTTP/1.1"
         let from = method.length + 1
         let to = line.upperBound - version.utf8CodeUnitCount
-        guard from < to, bytes[from] == UInt8(ascii: "/"), isAt(to, version) else {
+        guard from < to, bytes[from] == UInt8(ascii: "/"), hasText(to, version) else {
             throw RequestHead.NeedsGeneralParser()
         }
         var queryStart = to
-        for place in from..<to {
-            let byte = bytes[place]
+        for index in from..<to {
+            let byte = bytes[index]
             guard byte > 0x20 else { throw RequestHead.NeedsGeneralParser() }
-            if byte == UInt8(ascii: "?"), queryStart == to { queryStart = place }
+            if byte == UInt8(ascii: "?"), queryStart == to { queryStart = index }
         }
         return RequestHead(
             method.value, path: string(from..<queryStart), query: queryStart < to ? string(queryStart + 1..<to) : nil)
     }
 
-    private mutating func method() throws(RequestHead.NeedsGeneralParser) -> (value: HTTPRequest.Method, length: Int) {
-        if isAt(0, "GET ") { return (.get, 3) }
-        if isAt(0, "PUT ") { return (.put, 3) }
-        if isAt(0, "HEAD ") { return (.head, 4) }
-        if isAt(0, "DELETE ") { return (.delete, 6) }
-        if isAt(0, "POST ") { return (.post, 4) }
+    private mutating func readMethod() throws(RequestHead.NeedsGeneralParser) -> (
+        value: HTTPRequest.Method, length: Int
+    ) {
+        if hasText(0, "GET ") { return (.get, 3) }
+        if hasText(0, "PUT ") { return (.put, 3) }
+        if hasText(0, "HEAD ") { return (.head, 4) }
+        if hasText(0, "DELETE ") { return (.delete, 6) }
+        if hasText(0, "POST ") { return (.post, 4) }
         // The method may still be incomplete. Treat it as GET, in order to wait for the rest of the head.
         guard bytes.count < 7, bytes.allSatisfy({ UInt8(ascii: "A")...UInt8(ascii: "Z") ~= $0 }) else {
             throw RequestHead.NeedsGeneralParser()
@@ -128,16 +130,18 @@ private struct HeadReader {
     }
 
     /// Whether `text` is at this position.
-    private func isAt(_ place: Int, _ text: StaticString) -> Bool {
+    private func hasText(_ start: Int, _ text: StaticString) -> Bool {
         let count = text.utf8CodeUnitCount
-        guard place >= 0, count <= bytes.count - place else { return false }
+        guard start >= 0, count <= bytes.count - start else { return false }
         let expected = text.utf8Start
-        for offset in 0..<count where bytes[place + offset] != expected[offset] { return false }
+        for offset in 0..<count where bytes[start + offset] != expected[offset] { return false }
         return true
     }
 
     /// Parses `Name: value`.
-    private mutating func field(_ line: Range<Int>, _ head: inout RequestHead) throws(RequestHead.NeedsGeneralParser) {
+    private mutating func readField(_ line: Range<Int>, _ head: inout RequestHead) throws(RequestHead
+        .NeedsGeneralParser)
+    {
         var colon = line.lowerBound
         while colon < line.upperBound, bytes[colon].isFieldNameCharacter { colon += 1 }
         guard colon > line.lowerBound, colon < line.upperBound, bytes[colon] == UInt8(ascii: ":") else {
@@ -148,57 +152,68 @@ private struct HeadReader {
         while let first = value.first, bytes[first].isBlank { value.removeFirst() }
         while let last = value.last, bytes[last].isBlank { value.removeLast() }
         switch name.count {
-        case 4 where isName(name, "host"):
+        case 4 where equalsIgnoringCase(name, "host"):
             guard head.host == nil, !value.isEmpty else { throw RequestHead.NeedsGeneralParser() }
             head.host = string(value)
-        case 6 where isName(name, "accept"): take(value, &head.accept)
-        case 6 where isName(name, "origin"): isPlain = false
-        case 8 where isName(name, "if-match"): take(value, &head.ifMatch)
-        case 10 where isName(name, "connection"):
-            if isName(value, "close") { head.shouldClose = true } else { try require(isName(value, "keep-alive")) }
-        case 12 where isName(name, "content-type"):
+        case 6 where equalsIgnoringCase(name, "accept"): storeOnce(value, &head.accept)
+        case 6 where equalsIgnoringCase(name, "origin"): isFastPathEligible = false
+        case 8 where equalsIgnoringCase(name, "if-match"): storeOnce(value, &head.ifMatch)
+        case 10 where equalsIgnoringCase(name, "connection"):
+            if equalsIgnoringCase(value, "close") {
+                head.shouldClose = true
+            } else {
+                try require(equalsIgnoringCase(value, "keep-alive"))
+            }
+        case 12 where equalsIgnoringCase(name, "content-type"):
             // Most bodies have this type, so avoid allocating a string for it.
-            if isAt(value.lowerBound, "application/json"), value.count == 16, head.contentType == nil {
+            if hasText(value.lowerBound, "application/json"), value.count == 16, head.contentType == nil {
                 head.contentType = "application/json"
             } else {
-                take(value, &head.contentType)
+                storeOnce(value, &head.contentType)
             }
-        case 12 where isName(name, "x-request-id"): take(value, &head.requestID)
+        case 12 where equalsIgnoringCase(name, "x-request-id"): storeOnce(value, &head.requestID)
         // The general path rejects requests with these fields.
-        case 13 where isName(name, "content-range"), 16 where isName(name, "content-encoding"): isPlain = false
-        case 13 where isName(name, "if-none-match"): take(value, &head.ifNoneMatch)
-        case 13 where isName(name, "authorization"): take(value, &head.authorization)
-        case 13 where isName(name, "kv-cluster-id"):
+        case 13 where equalsIgnoringCase(name, "content-range"), 16 where equalsIgnoringCase(name, "content-encoding"):
+            isFastPathEligible = false
+        case 13 where equalsIgnoringCase(name, "if-none-match"): storeOnce(value, &head.ifNoneMatch)
+        case 13 where equalsIgnoringCase(name, "authorization"): storeOnce(value, &head.authorization)
+        case 13 where equalsIgnoringCase(name, "kv-cluster-id"):
             let id = ClusterGuard.parse(bytes[value])
-            if id == nil || head.clusterID != nil { isPlain = false }
+            if id == nil || head.clusterID != nil { isFastPathEligible = false }
             head.clusterID = id
-        case 14 where isName(name, "content-length"):
+        case 14 where equalsIgnoringCase(name, "content-length"):
             // Accept only one length, of digits without trailing whitespace, because parsers differ in what else they
             // tolerate.
-            guard !hasLength, value.upperBound == line.upperBound, let length = number(value) else {
+            guard !hasContentLength, value.upperBound == line.upperBound, let length = number(value) else {
                 throw RequestHead.NeedsGeneralParser()
             }
-            hasLength = true
+            hasContentLength = true
             head.contentLength = length
-        case 6 where isName(name, "expect"), 7 where isName(name, "upgrade"), 16 where isName(name, "proxy-connection"),
-            17 where isName(name, "transfer-encoding"):
+        case 6 where equalsIgnoringCase(name, "expect"), 7 where equalsIgnoringCase(name, "upgrade"),
+            16 where equalsIgnoringCase(name, "proxy-connection"),
+            17 where equalsIgnoringCase(name, "transfer-encoding"):
             throw RequestHead.NeedsGeneralParser()
         // `RouteInputs` checks these on the general path.
-        case 5 where isName(name, "range"), 13 where isName(name, "last-event-id"): isPlain = false
-        default: if isName(name.prefix(3), "if-") || isName(name.prefix(3), "kv-") { isPlain = false }
+        case 5 where equalsIgnoringCase(name, "range"), 13 where equalsIgnoringCase(name, "last-event-id"):
+            isFastPathEligible = false
+        default:
+            if equalsIgnoringCase(name.prefix(3), "if-") || equalsIgnoringCase(name.prefix(3), "kv-") {
+                isFastPathEligible = false
+            }
         }
     }
 
-    private func require(_ holds: Bool) throws(RequestHead.NeedsGeneralParser) {
-        if !holds { throw RequestHead.NeedsGeneralParser() }
+    private func require(_ condition: Bool) throws(RequestHead.NeedsGeneralParser) {
+        if !condition { throw RequestHead.NeedsGeneralParser() }
     }
 
-    private mutating func take(_ value: Range<Int>, _ place: inout String?) {
-        if place == nil { place = string(value) } else { isPlain = false }
+    /// Stores a field's value. If the field is repeated, leaves the request to the general path instead.
+    private mutating func storeOnce(_ value: Range<Int>, _ field: inout String?) {
+        if field == nil { field = string(value) } else { isFastPathEligible = false }
     }
 
     /// Compares the bytes with `expected`, which is in lower case, ignoring the case of ASCII letters.
-    private func isName(_ range: Range<Int>, _ expected: StaticString) -> Bool {
+    private func equalsIgnoringCase(_ range: Range<Int>, _ expected: StaticString) -> Bool {
         guard range.count == expected.utf8CodeUnitCount else { return false }
         let letters = expected.utf8Start
         for offset in 0..<range.count {

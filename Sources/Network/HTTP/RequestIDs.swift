@@ -17,18 +17,18 @@ final class RequestIDs: Sendable {
 
     func make() -> String {
         let number = next.wrappingAdd(1, ordering: .relaxed).oldValue
-        var (length, rest) = (1, number / 36)
-        while rest > 0 {
+        var (length, remaining) = (1, number / 36)
+        while remaining > 0 {
             length += 1
-            rest /= 36
+            remaining /= 36
         }
         let digits = RequestIDs.digits.utf8Start
         return String(unsafeUninitializedCapacity: RequestIDs.prefixLength + length) { text in
             _ = text.update(fromContentsOf: prefix)
-            var rest = number
+            var remaining = number
             for index in (RequestIDs.prefixLength..<RequestIDs.prefixLength + length).reversed() {
-                text[index] = digits[Int(rest % 36)]
-                rest /= 36
+                text[index] = digits[Int(remaining % 36)]
+                remaining /= 36
             }
             return RequestIDs.prefixLength + length
         }

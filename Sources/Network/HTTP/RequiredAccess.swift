@@ -6,22 +6,22 @@ package import KVSecurity
 package enum RequiredAccess: Hashable, Sendable {
     /// No token is required. The health probes of container platforms send no token, and these routes reveal almost
     /// nothing.
-    case nothing
+    case unauthenticated
     /// Read permission for GET and HEAD, and the given permission for other methods.
-    case reading(orChanging: Grant.Rights)
+    case read(otherMethods: Grant.Rights)
     /// Admin permission for every method.
     case admin
     /// The sender must be one of the cluster's processes: a node or the controller. The endpoint checks which process
     /// it is.
-    case process
+    case clusterProcess
 
     /// - Throws: 403 when the grant is not sufficient.
     func check(_ grant: Grant, _ method: HTTPRequest.Method) throws(Problem) {
         switch self {
-        case .nothing: break
-        case .reading(let rights): try grant.check(method == .get || method == .head ? .read : rights)
+        case .unauthenticated: break
+        case .read(let rights): try grant.check(method == .get || method == .head ? .read : rights)
         case .admin: try grant.check(Grant.Rights.admin)
-        case .process:
+        case .clusterProcess:
             guard !grant.isProcess else { return }
             throw .forbidden("permission denied: this request requires the certificate of a node or the controller")
         }

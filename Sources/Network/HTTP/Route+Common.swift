@@ -8,7 +8,7 @@ internal import NIOCore
 /// The routes that both nodes and controllers serve.
 extension Route {
     /// `/livez` reports that the process is running, regardless of the cluster's state.
-    package static let alive = get("/livez", access: .nothing) { _ in
+    package static let liveness = get("/livez", access: .unauthenticated) { _ in
         try JSON.response(StatusDocument(status: "alive"))
     }
 
@@ -19,13 +19,13 @@ extension Route {
     /// Returns the sender's permissions.
     package static let whoAmI = get("/whoami") { request in
         try JSON.response(
-            GrantDocument(
+            PermissionsDocument(
                 name: request.grant.name, rights: request.grant.rights.rawValue,
                 prefix: String(decoding: request.grant.prefix, as: UTF8.self)))
     }
 
     /// The OpenAPI document, which describes every endpoint of every server.
-    package static let description = get("/openapi.json") { _ in
+    package static let openAPI = get("/openapi.json") { _ in
         let file = kv_openapi_document()
         let bytes = UnsafeRawBufferPointer(start: file.bytes, count: file.count)
         return Response(
@@ -35,12 +35,12 @@ extension Route {
 
     /// Creates a read-only route that accepts no query parameters.
     package static func get(
-        _ path: StaticString, label: String = "other", access: RequiredAccess = .reading(orChanging: .read),
+        _ path: StaticString, label: String = "other", access: RequiredAccess = .read(otherMethods: .read),
         respond: @escaping @Sendable (RequestContext) async throws -> Response
     ) -> Route {
         Route(path, label: label, access: access) { request in
-            try request.allow(.get, .head)
-            _ = try QueryParameters(request.query, known: [])
+            try request.requireMethod(.get, .head)
+            _ = try QueryParameters(request.query, allowed: [])
             return try await respond(request)
         }
     }

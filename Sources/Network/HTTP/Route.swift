@@ -33,13 +33,13 @@ package struct Route: Sendable {
 
     /// Returns the same route with a middleware around its endpoint. The middleware receives the request and the
     /// endpoint.
-    package func responding(
-        _ around:
+    package func withMiddleware(
+        _ middleware:
             @escaping @Sendable (RequestContext, @Sendable (RequestContext) async throws -> Response) async throws
             -> Response
     ) -> Route {
         Route(pattern, label: label, access: access, inputs: inputs, fastPath: fastPath) { [respond] request in
-            try await around(request, respond)
+            try await middleware(request, respond)
         }
     }
 
@@ -73,9 +73,9 @@ package struct Routes: Sendable {
 
     /// - Parameters:
     ///   - routes: the routes, in order of precedence. The first route that matches a path handles it.
-    ///   - rest: the route for all other paths.
-    package init(_ routes: [Route], otherwise rest: Route) {
-        all = routes + [rest]
+    ///   - fallback: the route for all other paths.
+    package init(_ routes: [Route], otherwise fallback: Route) {
+        all = routes + [fallback]
         var labels: [String] = []
         labelIndices = all.map { route in
             if let labelIndex = labels.firstIndex(of: route.label) { return labelIndex }
@@ -92,22 +92,23 @@ package struct Routes: Sendable {
     }
 
     /// The routes with a fast path.
-    var fast: [FastRoute] {
+    var fastRoutes: [FastRoute] {
         zip(all, labelIndices).compactMap { route, labelIndex in
-            route.fastPath.map { FastRoute(route: route, path: $0, label: labelIndex) }
+            route.fastPath.map { FastRoute(route: route, fastPath: $0, labelIndex: labelIndex) }
         }
     }
 }
 
+/// A route that has a fast path.
 final class FastRoute: Sendable {
     let route: Route
-    let path: any FastPath
+    let fastPath: any FastPath
     /// The index of the route's label in the metrics.
-    let label: Int
+    let labelIndex: Int
 
-    init(route: Route, path: any FastPath, label: Int) {
+    init(route: Route, fastPath: any FastPath, labelIndex: Int) {
         self.route = route
-        self.path = path
-        self.label = label
+        self.fastPath = fastPath
+        self.labelIndex = labelIndex
     }
 }

@@ -19,19 +19,20 @@ package struct RouteInputs: OptionSet, Sendable {
     package static let lastEventID = RouteInputs(rawValue: 8)
 
     /// The inputs of `/kv/*`, on nodes and on the controller.
-    package static let key: Table = [
+    package static let keyRoute: Table = [
         .get: [.ifMatch, .ifNoneMatch], .put: [.body, .ifMatch, .ifNoneMatch], .delete: [.ifMatch, .ifNoneMatch],
         .post: .body,
     ]
     /// The inputs of `/keys`.
-    package static let keys: Table = [.get: [], .delete: []]
-    package static let ttl: Table = [.get: [], .put: [.body, .ifMatch], .delete: .ifMatch]
+    package static let keysRoute: Table = [.get: [], .delete: []]
+    /// The inputs of `/ttl/*`.
+    package static let ttlRoute: Table = [.get: [], .put: [.body, .ifMatch], .delete: .ifMatch]
 
     /// - Throws: 400 for a header or a body that the endpoint would ignore.
     func check(_ request: RequestContext) async throws {
         let isRead = request.method == .get || request.method == .head
         for field in request.headers { try check(field, isRead: isRead) }
-        guard !contains(.body), request.body.hasMore else { return }
+        guard !contains(.body), request.body.hasUnreadBytes else { return }
         // Accept an empty body, `{}` and `null`, which some HTTP libraries send when they have nothing to send.
         do {
             let text = String(buffer: try await request.body.collect(upTo: 64)).filter { !$0.isWhitespace }

@@ -38,11 +38,11 @@ public struct ServerSecurity: Sendable {
     /// Authenticates a request's sender, and checks and returns its permissions.
     /// - Throws: 401 if the sender is not authenticated, 403 if it lacks the required permissions, 429 after many
     ///   invalid tokens.
-    func admit(
+    func authorize(
         _ request: RequestContext, _ required: RequiredAccess, over channel: any Channel
     ) async throws -> Grant {
         guard let access else { return .everything }
-        if required == .nothing { return .nothing }
+        if required == .unauthenticated { return .nothing }
         let grant = try await grant(request.headers[.authorization], access, channel)
         try required.check(grant, request.method)
         return grant
@@ -50,7 +50,7 @@ public struct ServerSecurity: Sendable {
 
     /// Determines the sender's permissions for a request on the fast path. Returns `nil` if the general path must
     /// respond with an error.
-    func admit(_ head: RequestHead, _ required: RequiredAccess) -> Grant? {
+    func authorize(_ head: RequestHead, _ required: RequiredAccess) -> Grant? {
         guard let access else { return .everything }
         guard let field = head.authorization, let grant = access.grantIfValid(authorization: field) else { return nil }
         do throws(Problem) {
@@ -69,9 +69,9 @@ public struct ServerSecurity: Sendable {
             guard names.isEmpty else { return .process(names) }
             throw ServerSecurity.unauthorized(
                 "authentication is required; send a token in the header Authorization: Bearer TOKEN")
-        } catch .wrong {
+        } catch .invalid {
             throw ServerSecurity.unauthorized("authentication failed: the token is invalid or has been revoked")
-        } catch .flood {
+        } catch .tooManyFailures {
             throw Problem(
                 .tooManyRequests, "too_many_attempts",
                 "too many recent authentication failures; check the token and retry later", outcome: .notApplied,

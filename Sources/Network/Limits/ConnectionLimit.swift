@@ -1,32 +1,32 @@
 internal import KVSystem
 internal import Synchronization
 
-/// Limits read-only tokens to a share of a server's connections, as defined by `Shares`.
+/// Limits read-only tokens to a share of a server's connections, as defined by `PoolShares`.
 package final class ConnectionLimit: Sendable {
-    private let shares: Mutex<Shares>
+    private let shares: Mutex<PoolShares>
 
-    package init(_ limit: Int) { shares = Mutex(Shares(limit: limit)) }
+    package init(_ limit: Int) { shares = Mutex(PoolShares(limit: limit)) }
 
     /// Admits one connection of the read-only token with this name. Returns `nil` if the limit has been reached.
-    package func acquirePermit(for reader: String) -> Permit? {
+    package func acquirePermit(for tokenName: String) -> Permit? {
         let isAdmitted = shares.locked { shares in
-            guard shares.admits(reader) else { return false }
-            shares.add(1, for: reader)
+            guard shares.admits(tokenName) else { return false }
+            shares.add(1, for: tokenName)
             return true
         }
-        return isAdmitted ? Permit(self, reader) : nil
+        return isAdmitted ? Permit(self, tokenName) : nil
     }
 
     /// One admitted connection. It counts against the limit until the last reference is released.
     package final class Permit: Sendable {
-        package let reader: String
+        package let tokenName: String
         private let limit: ConnectionLimit
 
-        fileprivate init(_ limit: ConnectionLimit, _ reader: String) {
+        fileprivate init(_ limit: ConnectionLimit, _ tokenName: String) {
             self.limit = limit
-            self.reader = reader
+            self.tokenName = tokenName
         }
 
-        deinit { limit.shares.locked { $0.add(-1, for: reader) } }
+        deinit { limit.shares.locked { $0.add(-1, for: tokenName) } }
     }
 }

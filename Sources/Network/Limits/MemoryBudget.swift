@@ -3,7 +3,7 @@ internal import Synchronization
 
 /// Limits the memory of one server's request bodies, or of the responses that the server is building or sending.
 ///
-/// Reservations succeed until the limit is reached. Read-only tokens get only a share of the limit; see `Shares`.
+/// Reservations succeed until the limit is reached. Read-only tokens get only a share of the limit; see `PoolShares`.
 package final class MemoryBudget: Sendable {
     package static let defaultLimit = 256 << 20
     /// The number of bytes of each lease that are not counted, so that small requests still work while large ones are
@@ -12,27 +12,27 @@ package final class MemoryBudget: Sendable {
     package static let exhaustedMessage = "the server has reached its memory limit for responses in flight; retry later"
 
     package let limit: Int
-    private let shares: Mutex<Shares>
-    private let rejected = Atomic(0)
+    private let shares: Mutex<PoolShares>
+    private let rejectionCounter = Atomic(0)
 
     package init(limit: Int = MemoryBudget.defaultLimit) {
         self.limit = limit
-        shares = Mutex(Shares(limit: limit))
+        shares = Mutex(PoolShares(limit: limit))
     }
 
     package var usedBytes: Int { shares.locked { $0.total } }
-    package var rejections: Int { rejected.load(ordering: .relaxed) }
+    package var rejectionCount: Int { rejectionCounter.load(ordering: .relaxed) }
 
-    fileprivate func add(_ bytes: Int, to own: Int, for reader: String?, isForced: Bool) -> Bool {
+    fileprivate func add(_ bytes: Int, to heldBytes: Int, for readOnlyTokenName: String?, isForced: Bool) -> Bool {
         shares.locked { shares in
-            guard isForced || shares.admits(reader, holding: own) else { return false }
-            shares.add(bytes, for: reader)
+            guard isForced || shares.admits(readOnlyTokenName, holding: heldBytes) else { return false }
+            shares.add(bytes, for: readOnlyTokenName)
             return true
         }
     }
 
-    fileprivate func countingRejection(_ isAdmitted: Bool) -> Bool {
-        if !isAdmitted { rejected.add(1, ordering: .relaxed) }
+    fileprivate func countIfRejected(_ isAdmitted: Bool) -> Bool {
+        if !isAdmitted { rejectionCounter.add(1, ordering: .relaxed) }
         return isAdmitted
     }
 }
@@ -40,25 +40,27 @@ package final class MemoryBudget: Sendable {
 /// One request's reservation in a `MemoryBudget`. It is released with the last reference to this object.
 public final class MemoryLease: Sendable {
     private let budget: MemoryBudget
-    private let reader: String?
-    private let size = Mutex(0)
+    private let readOnlyTokenName: String?
+    private let reservedBytes = Mutex(0)
 
-    /// - Parameter reader: the name of the client's token if that token is read-only, and otherwise `nil`.
-    package init(_ budget: MemoryBudget, reader: String? = nil) {
+    /// - Parameter readOnlyTokenName: the name of the client's token if that token is read-only, and otherwise `nil`.
+    package init(_ budget: MemoryBudget, readOnlyTokenName: String? = nil) {
         self.budget = budget
-        self.reader = reader
+        self.readOnlyTokenName = readOnlyTokenName
     }
 
-    deinit { settle(at: 0) }
+    deinit { forceResize(to: 0) }
 
     /// Whether a large reservation would succeed now. If not, the caller must reject its request.
-    package func hasSpace() -> Bool { budget.countingRejection(budget.add(0, to: 0, for: reader, isForced: false)) }
+    package func hasSpace() -> Bool {
+        budget.countIfRejected(budget.add(0, to: 0, for: readOnlyTokenName, isForced: false))
+    }
 
     /// Reserves additional bytes; `false` if the budget is exhausted.
-    package func add(_ bytes: Int) -> Bool { budget.countingRejection(resize(isForced: false) { $0 + bytes }) }
+    package func add(_ bytes: Int) -> Bool { budget.countIfRejected(resize(isForced: false) { $0 + bytes }) }
 
     /// Reserves at least this many bytes in total; `false` if the budget is exhausted.
-    package func reserve(_ bytes: Int) -> Bool { budget.countingRejection(reserveIfFree(bytes)) }
+    package func reserve(_ bytes: Int) -> Bool { budget.countIfRejected(reserveIfFree(bytes)) }
 
     /// Like `reserve`, but a failure is not counted as a rejection. For callers that wait after a failure, instead of
     /// rejecting their request.
@@ -66,16 +68,17 @@ public final class MemoryLease: Sendable {
 
     /// Sets the reservation to `bytes`, even if that exceeds the budget. Use this for a response that can no longer be
     /// rejected, or with 0 to release the reservation.
-    package func settle(at bytes: Int) { _ = resize(isForced: true) { _ in bytes } }
+    package func forceResize(to bytes: Int) { _ = resize(isForced: true) { _ in bytes } }
 
     private func resize(isForced: Bool, _ newSize: (Int) -> Int) -> Bool {
-        size.locked { size in
-            let (bytes, exempt) = (newSize(size), MemoryBudget.exemptBytes)
-            let (before, after) = (max(0, size - exempt), max(0, bytes - exempt))
-            guard before == after || budget.add(after - before, to: before, for: reader, isForced: isForced) else {
+        reservedBytes.locked { reservedBytes in
+            let (bytes, exempt) = (newSize(reservedBytes), MemoryBudget.exemptBytes)
+            let (before, after) = (max(0, reservedBytes - exempt), max(0, bytes - exempt))
+            guard before == after || budget.add(after - before, to: before, for: readOnlyTokenName, isForced: isForced)
+            else {
                 return false
             }
-            size = bytes
+            reservedBytes = bytes
             return true
         }
     }

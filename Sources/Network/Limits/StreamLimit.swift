@@ -11,25 +11,27 @@ package final class StreamLimit: Sendable {
         package let message: String
     }
 
-    private struct Open {
-        var all = 0
+    private struct StreamCounts {
+        var total = 0
         /// The number of streams per token, by name; admin tokens are not counted.
-        var shares: [String: Int] = [:]
+        var byToken: [String: Int] = [:]
     }
 
     private let limit: Int
-    private let open = Mutex(Open())
+    private let counts = Mutex(StreamCounts())
 
     package init(_ limit: Int) { self.limit = limit }
 
     package func acquirePermit(for grant: Grant) throws(Exceeded) -> Permit {
         let owner = grant.rights == .admin ? nil : grant.name
-        let cause = open.locked { open -> String? in
-            let own = owner.map { open.shares[$0, default: 0] } ?? 0
-            guard own < max(1, limit / 2) else { return "this token has reached its limit of \(own)" }
-            guard open.all < limit - (owner == nil ? 0 : limit / 8) else { return "the server has \(open.all) open" }
-            open.all += 1
-            if let owner { open.shares[owner] = own + 1 }
+        let cause = counts.locked { counts -> String? in
+            let tokenCount = owner.map { counts.byToken[$0, default: 0] } ?? 0
+            guard tokenCount < max(1, limit / 2) else { return "this token has reached its limit of \(tokenCount)" }
+            guard counts.total < limit - (owner == nil ? 0 : limit / 8) else {
+                return "the server has \(counts.total) open"
+            }
+            counts.total += 1
+            if let owner { counts.byToken[owner] = tokenCount + 1 }
             return nil
         }
         if let cause {
@@ -53,11 +55,11 @@ package final class StreamLimit: Sendable {
         }
 
         deinit {
-            streams.open.locked { open in
-                open.all -= 1
+            streams.counts.locked { counts in
+                counts.total -= 1
                 guard let owner else { return }
-                let left = open.shares[owner, default: 1] - 1
-                open.shares[owner] = left > 0 ? left : nil
+                let remaining = counts.byToken[owner, default: 1] - 1
+                counts.byToken[owner] = remaining > 0 ? remaining : nil
             }
         }
     }

@@ -8,16 +8,16 @@ internal import Synchronization
 /// and a local token file that may change at any time.
 public final class AccessControl: Sendable {
     /// The reason why authentication failed.
-    public enum Refusal: Error, Hashable, Sendable {
-        case missing, wrong
+    public enum AuthenticationError: Error, Hashable, Sendable {
+        case missing, invalid
         /// There have been too many invalid tokens recently.
-        case flood
+        case tooManyFailures
     }
 
-    /// The number of invalid tokens per window after which further invalid tokens are rejected as `.flood`. Valid
-    /// tokens are always accepted.
+    /// The number of invalid tokens per window after which further invalid tokens are rejected as `.tooManyFailures`.
+    /// Valid tokens are always accepted.
     static let maximumFailuresPerWindow = 100
-    static let window = Duration.seconds(10)
+    static let failureWindow = Duration.seconds(10)
     private static let pollInterval = Duration.seconds(1)
 
     private struct KnownToken {
@@ -28,19 +28,20 @@ public final class AccessControl: Sendable {
     private struct State {
         /// The tokens by name. Tokens that were created independently can share a name.
         var tokens: [String: [KnownToken]]
+        /// The file in which this process stores its copy of the cluster's tokens.
         var replicaPath: String?
         var hasSaveFailed = false
         var reloadError: String?
-        var failures = 0
-        var windowEnds = ContinuousClock.now
+        var failuresInWindow = 0
+        var windowEndsAt = ContinuousClock.now
         /// The number of failures since startup, and how many of them have been logged.
-        var allFailures: UInt64 = 0
+        var totalFailures: UInt64 = 0
         var loggedFailures: UInt64 = 0
     }
 
     private let path: String
-    /// The file's change stamp (`SecretFile.stamp`) from the first read, so that `follow` detects a change that
-    /// happened before it was called.
+    /// The file's change stamp (`SecretFile.changeStamp`) from the first read, so that `watchTokenFile` detects a
+    /// change that happened before it was called.
     private let firstStamp: [Int64]
     private let state: Mutex<State>
     /// The sources of the tokens. They have a separate lock, so that requests do not wait while tokens are merged.
@@ -50,13 +51,13 @@ public final class AccessControl: Sendable {
     /// Reads the token file at `path`.
     public init(path: String) throws(SecurityError) {
         self.path = path
-        firstStamp = SecretFile.stamp(path)
+        firstStamp = SecretFile.changeStamp(path)
         let file = try TokenFile(path: path)
-        state = Mutex(State(tokens: AccessControl.known(file.entries)))
+        state = Mutex(State(tokens: AccessControl.tokensByName(file.entries)))
         sources = Mutex(TokenSources(file: file))
     }
 
-    private static func known(_ entries: [TokenFile.Entry]) -> [String: [KnownToken]] {
+    private static func tokensByName(_ entries: [TokenFile.Entry]) -> [String: [KnownToken]] {
         var tokens: [String: [KnownToken]] = [:]
         for entry in entries {
             guard let digest = entry.digest else { continue }
@@ -66,8 +67,8 @@ public final class AccessControl: Sendable {
         return tokens
     }
 
-    /// Loads the cluster's tokens from the data directory. From then on, `follow` saves changes to that directory. Call
-    /// this before serving requests.
+    /// Loads the cluster's tokens from the data directory. From then on, `watchTokenFile` saves changes to that
+    /// directory. Call this before serving requests.
     package func loadClusterTokens(inDataDirectory directory: String) throws(SecurityError) {
         let path = TokenReplica.path(inDataDirectory: directory)
         let stored = try TokenReplica.read(path)
@@ -75,7 +76,8 @@ public final class AccessControl: Sendable {
         update { $0.restore(stored) }
     }
 
-    package var report: TokenReport { sources.locked { $0.report } }
+    /// The report about this process's tokens that is sent to the controller.
+    package var tokenReport: TokenReport { sources.locked { $0.report } }
 
     /// Immediately applies the ledger with which the controller responded to `report`. Does no I/O.
     package func receive(_ ledger: TokenLedger?) {
@@ -103,13 +105,13 @@ public final class AccessControl: Sendable {
     private func update(_ change: @Sendable (inout TokenSources) -> Void) {
         sources.locked { sources in
             change(&sources)
-            let tokens = AccessControl.known(sources.entries)
+            let tokens = AccessControl.tokensByName(sources.entries)
             state.locked { $0.tokens = tokens }
         }
     }
 
     func saveClusterTokens(logger: Logger) {
-        guard let path = state.locked({ $0.replicaPath }), let replica = sources.locked({ $0.unsaved }) else {
+        guard let path = state.locked({ $0.replicaPath }), let replica = sources.locked({ $0.unsavedReplica }) else {
             return
         }
         do {
@@ -124,8 +126,8 @@ public final class AccessControl: Sendable {
 
     /// Returns the permissions of the sender of this `Authorization` field. Costs one lock and one hash. The comparison
     /// takes constant time, so timing does not reveal where a token differs from the valid token.
-    public func grant(authorization field: String?) throws(Refusal) -> Grant {
-        guard let token = field.flatMap({ AccessToken.presented($0) }), !token.isEmpty else { throw .missing }
+    public func grant(authorization field: String?) throws(AuthenticationError) -> Grant {
+        guard let token = field.flatMap({ AccessToken.extract($0) }), !token.isEmpty else { throw .missing }
         guard let grant = grant(of: token) else { throw countFailure() }
         return grant
     }
@@ -139,14 +141,14 @@ public final class AccessControl: Sendable {
     /// Like `grant`, but returns `nil` without a valid token, and does not count the failure. This suits the fast path,
     /// whose rejected requests are checked again on the general path, and the recheck of an open stream.
     public func grantIfValid(authorization field: String) -> Grant? {
-        AccessToken.presented(field).flatMap { grant(of: $0) }
+        AccessToken.extract(field).flatMap { grant(of: $0) }
     }
 
     private func grant(of token: ArraySlice<UInt8>) -> Grant? {
         let name = String(decoding: token.prefix { $0 != UInt8(ascii: ".") }, as: UTF8.self)
-        guard let known = state.locked({ $0.tokens[name] }) else { return nil }
+        guard let candidates = state.locked({ $0.tokens[name] }) else { return nil }
         let digest = AccessToken.hash(token)
-        return known.first { AccessControl.areEqual(digest, $0.digest) }?.grant
+        return candidates.first { AccessControl.areEqual(digest, $0.digest) }?.grant
     }
 
     /// Compares in constant time.
@@ -154,58 +156,59 @@ public final class AccessControl: Sendable {
         one.count == other.count && zip(one, other).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
     }
 
-    private func countFailure() -> Refusal {
+    private func countFailure() -> AuthenticationError {
         state.locked { state in
             let now = ContinuousClock.now
-            if now >= state.windowEnds {
-                state.windowEnds = now + AccessControl.window
-                state.failures = 0
+            if now >= state.windowEndsAt {
+                state.windowEndsAt = now + AccessControl.failureWindow
+                state.failuresInWindow = 0
             }
-            state.failures += 1
-            state.allFailures += 1
-            return state.failures > AccessControl.maximumFailuresPerWindow ? .flood : .wrong
+            state.failuresInWindow += 1
+            state.totalFailures += 1
+            return state.failuresInWindow > AccessControl.maximumFailuresPerWindow ? .tooManyFailures : .invalid
         }
     }
 
     /// The number of requests with an invalid token since startup.
-    public var wrongTokens: UInt64 { state.locked { $0.allFailures } }
+    public var invalidTokenCount: UInt64 { state.locked { $0.totalFailures } }
 
     /// Why the token file could not be reloaded; `nil` while the tokens in use are those of the file. Until a reload
     /// succeeds, revoked tokens stay valid.
     public var reloadError: String? { state.locked { $0.reloadError } }
 
     /// Logs authentication failures at most once per window, however many there are.
-    private func logFailures(_ logger: Logger, _ last: inout ContinuousClock.Instant) {
-        guard ContinuousClock.now >= last + AccessControl.window else { return }
+    private func logFailures(_ logger: Logger, _ lastLoggedAt: inout ContinuousClock.Instant) {
+        guard ContinuousClock.now >= lastLoggedAt + AccessControl.failureWindow else { return }
         let count = state.locked { state in
-            defer { state.loggedFailures = state.allFailures }
-            return state.allFailures - state.loggedFailures
+            defer { state.loggedFailures = state.totalFailures }
+            return state.totalFailures - state.loggedFailures
         }
         guard count > 0 else { return }
-        last = .now
+        lastLoggedAt = .now
         logger.warning("rejected requests with invalid tokens", metadata: ["requests": "\(count)"])
     }
 
     /// Watches the token file until cancelled, and applies changes within about a second. If the file is unreadable,
     /// the tokens stay unchanged, the error is logged once and reported by `reloadError`, and the read is retried every
     /// second.
-    public func follow(logger: Logger) async {
-        var lastLogged = ContinuousClock.now - AccessControl.window
+    public func watchTokenFile(logger: Logger) async {
+        var lastLoggedAt = ContinuousClock.now - AccessControl.failureWindow
         var seen = (stamp: firstStamp, signals: ReloadSignal.count)
         while !Task.isCancelled {
             defer { saveClusterTokens(logger: logger) }
             do { try await Task.sleep(for: AccessControl.pollInterval) } catch { return }
-            logFailures(logger, &lastLogged)
-            let now = (stamp: SecretFile.stamp(path), signals: ReloadSignal.count)
-            guard now != seen || reloadError != nil else { continue }
-            seen = now
+            logFailures(logger, &lastLoggedAt)
+            let current = (stamp: SecretFile.changeStamp(path), signals: ReloadSignal.count)
+            guard current != seen || reloadError != nil else { continue }
+            seen = current
             reload(logger: logger)
         }
     }
 
-    private func warnIfValid(_ missing: Set<TokenLedger.Token>, _ logger: Logger) {
+    /// Logs a warning if tokens that have disappeared from the token file are still accepted.
+    private func warnIfStillValid(_ removedTokens: Set<TokenLedger.Token>, _ logger: Logger) {
         let entries = sources.locked { $0.entries }
-        let names = entries.filter { missing.contains($0.token) }.map(\.name)
+        let names = entries.filter { removedTokens.contains($0.token) }.map(\.name)
         guard !names.isEmpty else { return }
         let list = names.prefix(10).joined(separator: ", ")
         logger.warning(
@@ -218,7 +221,7 @@ public final class AccessControl: Sendable {
             let file = try TokenFile(path: path)
             let previous = sources.locked { $0.file }
             update { $0.reload(file) }
-            warnIfValid(Set(previous.entries.map(\.token)).subtracting(file.entries.map(\.token)), logger)
+            warnIfStillValid(Set(previous.entries.map(\.token)).subtracting(file.entries.map(\.token)), logger)
             state.locked { $0.reloadError = nil }
             logger.notice("tokens reloaded", metadata: ["tokens": "\(file.entries.count)"])
         } catch {

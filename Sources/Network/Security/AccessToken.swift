@@ -4,7 +4,8 @@ internal import FoundationEssentials
 
 /// A token as clients send it: `name.secret`, where the secret is 32 random bytes.
 public struct AccessToken: Sendable {
-    public static let names = "1 to 63 characters of a-z, 0-9 and -"
+    /// The rule for token names, as text for error messages.
+    public static let nameRequirements = "1 to 63 characters of a-z, 0-9 and -"
     private static let secretLength = 32
     private static let maximumNameLength = 63
 
@@ -18,7 +19,7 @@ public struct AccessToken: Sendable {
         text = name + "." + secret.map { byte in AccessToken.hexadecimal(byte) }.joined()
     }
 
-    public static func isName(_ text: String) -> Bool {
+    public static func isValidName(_ text: String) -> Bool {
         1...maximumNameLength ~= text.utf8.count
             && text.utf8.allSatisfy { byte in
                 UInt8(ascii: "a")...UInt8(ascii: "z") ~= byte || UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte
@@ -28,16 +29,17 @@ public struct AccessToken: Sendable {
 
     /// The token in an `Authorization` field: `Bearer TOKEN` or, as browsers and `curl -u :TOKEN` send it, `Basic` with
     /// the token as the password. `nil` when there is none.
-    static func presented(_ field: String) -> ArraySlice<UInt8>? {
+    static func extract(_ field: String) -> ArraySlice<UInt8>? {
         // Work on bytes, which are much cheaper to process than characters, because this runs for every request.
         let bytes = Array(field.utf8)
         guard let space = bytes.firstIndex(of: UInt8(ascii: " ")) else { return nil }
-        let rest: ArraySlice<UInt8> = bytes[space...].drop { $0 == UInt8(ascii: " ") }
+        let credentials: ArraySlice<UInt8> = bytes[space...].drop { $0 == UInt8(ascii: " ") }
         func hasScheme(_ lowercase: String) -> Bool {
             bytes[..<space].elementsEqual(lowercase.utf8) { $0 | 0x20 == $1 }
         }
-        if hasScheme("bearer") { return rest }
-        guard hasScheme("basic"), let decoded = Data(base64Encoded: Data(rest)).map({ Array($0) }), isUTF8(decoded),
+        if hasScheme("bearer") { return credentials }
+        guard hasScheme("basic"), let decoded = Data(base64Encoded: Data(credentials)).map({ Array($0) }),
+            isUTF8(decoded),
             let colon = decoded.firstIndex(of: UInt8(ascii: ":"))
         else { return nil }
         return decoded[(colon + 1)...]
@@ -47,7 +49,7 @@ public struct AccessToken: Sendable {
     /// cannot be guessed.
     static func hash(_ token: ArraySlice<UInt8>) -> [UInt8] { SHA256.digest(Array(token)) }
 
-    static func hexadecimalHash(_ token: String) -> String { SHA256.hexadecimal(Array(token.utf8)) }
+    static func hexadecimalHash(_ token: String) -> String { SHA256.hexDigest(Array(token.utf8)) }
 
     private static func hexadecimal(_ byte: UInt8) -> String {
         let digits = String(byte, radix: 16)

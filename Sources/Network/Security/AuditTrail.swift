@@ -17,7 +17,7 @@ package final class AuditTrail: Sendable {
     private static let maximumPageGapMilliseconds: UInt64 = 60_000
 
     private let queue = Mutex<[AuditRecord]>([])
-    private let lastPages = Mutex<[String: UInt64]>([:])
+    private let lastPageTimes = Mutex<[String: UInt64]>([:])
 
     package init() {}
 
@@ -53,8 +53,8 @@ package final class AuditTrail: Sendable {
     /// Records one request (page) of a multi-request action, such as a prefix delete.
     /// - Parameter now: the time of a monotonic clock, in milliseconds.
     /// - Returns: whether this process has recently seen another request of the same action.
-    package func notePage(of action: String, now: UInt64) -> Bool {
-        lastPages.locked { pages in
+    package func recordPage(of action: String, now: UInt64) -> Bool {
+        lastPageTimes.locked { pages in
             // The only effect of forgetting an action is that it is audited again.
             if pages.count >= Self.capacity { pages = [:] }
             return pages.updateValue(now, forKey: action).map { now < $0 + Self.maximumPageGapMilliseconds } ?? false
@@ -62,9 +62,11 @@ package final class AuditTrail: Sendable {
     }
 
     /// The oldest queued records, to be sent with the next heartbeat; `nil` if there are none.
-    package var batch: [AuditRecord]? { queue.locked { $0.isEmpty ? nil : Array($0.prefix(AuditRecord.batchSize)) } }
+    package var nextBatch: [AuditRecord]? {
+        queue.locked { $0.isEmpty ? nil : Array($0.prefix(AuditRecord.batchSize)) }
+    }
 
-    package func confirm(_ batch: [AuditRecord]) {
+    package func removeDelivered(_ batch: [AuditRecord]) {
         let ids = Set(batch.map(\.id))
         queue.locked { $0.removeAll { ids.contains($0.id) } }
     }

@@ -10,7 +10,7 @@ internal import Synchronization
 ///
 /// The directory holds `ca.crt`, and this process's `NAME.crt` and `NAME.key`. A certificate from that CA proves a
 /// process's name, and the cluster map decides whether that process is a member. Renewed files are applied while the
-/// process runs: see `follow`.
+/// process runs: see `watchFiles`.
 public final class ClusterCertificates: Sendable {
     private static let pollInterval = Duration.seconds(2)
     private static let day: TimeInterval = 24 * 3_600
@@ -18,31 +18,32 @@ public final class ClusterCertificates: Sendable {
     /// The name of this process.
     package let name: String
     private let paths: [String]
-    /// The files' change stamps (`SecretFile.stamp`) from the first read, so that `follow` detects a change that
-    /// happened before it was called.
+    /// The files' change stamps (`SecretFile.changeStamp`) from the first read, so that `watchFiles` detects a change
+    /// that happened before it was called.
     private let firstStamps: [[Int64]]
-    private let content: Mutex<CertificateFiles>
+    private let files: Mutex<CertificateFiles>
     private let lastProblem = Mutex<String?>(nil)
-    private let renewals = Atomic(0)
+    private let renewalCount = Atomic(0)
     private let connections = TrustedConnections()
 
     /// The TLS configuration for clients of this cluster's HTTP servers. It presents this process's certificate, and
     /// requires the server's certificate to match the requested name or address.
-    public var client: TLSConfiguration { content.locked { $0.client } }
+    public var client: TLSConfiguration { files.locked { $0.httpClientConfiguration } }
     /// The same configuration as `client` once renewed files have been loaded, and `nil` before that. An HTTP client
     /// that was created with the original configuration must pass this value with each request.
-    public var renewedClient: TLSConfiguration? { renewals.load(ordering: .relaxed) == 0 ? nil : client }
+    public var renewedClient: TLSConfiguration? { renewalCount.load(ordering: .relaxed) == 0 ? nil : client }
     /// When this process's certificate expires.
-    public var end: Date { content.locked { $0.end } }
+    public var expiresAt: Date { files.locked { $0.expiresAt } }
     /// The earliest expiry of a CA in `ca.crt` or in the chain of this process's certificate.
-    package var caExpiry: Date { content.locked { $0.caExpiry } }
+    package var caExpiresAt: Date { files.locked { $0.caExpiresAt } }
 
-    /// Why new certificate files were not loaded, or why peers reject the certificate in use. `follow` updates this.
+    /// Why new certificate files were not loaded, or why peers reject the certificate in use. `watchFiles` updates
+    /// this.
     package var problem: String? { lastProblem.locked { $0 } }
 
     /// Returns those of `hosts`, which are host names or addresses, for which the certificate in use is not valid.
     package func uncoveredHosts(_ hosts: [String]) -> [String] {
-        let certified: CertifiedHosts = content.locked { $0.hosts }
+        let certified: CertifiedHosts = files.locked { $0.hosts }
         return hosts.filter { !certified.contains($0) }
     }
 
@@ -52,16 +53,17 @@ public final class ClusterCertificates: Sendable {
         self.name = name
         // If `NAME.crt` does not exist, fall back to `tls.crt`. The pods of a Kubernetes StatefulSet share their mount
         // paths, so the files cannot be named after a pod.
-        let isGeneric: Bool =
-            SecretFile.stamp("\(directory)/\(name).crt").isEmpty && !SecretFile.stamp("\(directory)/tls.crt").isEmpty
-        let stem: String = isGeneric ? "tls" : name
+        let usesGenericName: Bool =
+            SecretFile.changeStamp("\(directory)/\(name).crt").isEmpty
+            && !SecretFile.changeStamp("\(directory)/tls.crt").isEmpty
+        let stem: String = usesGenericName ? "tls" : name
         paths = ["\(directory)/ca.crt", "\(directory)/\(stem).crt", "\(directory)/\(stem).key"]
-        firstStamps = paths.map(SecretFile.stamp)
-        content = Mutex(try CertificateFiles(paths))
+        firstStamps = paths.map(SecretFile.changeStamp)
+        files = Mutex(try CertificateFiles(paths))
     }
 
     /// Returns the earliest expiry time of the certificates.
-    static func end(of certificates: some Sequence<NIOSSLCertificate>) -> Date {
+    static func earliestExpiry(of certificates: some Sequence<NIOSSLCertificate>) -> Date {
         Date(timeIntervalSince1970: TimeInterval(certificates.map(\.notValidAfter).min() ?? 0))
     }
 
@@ -70,34 +72,35 @@ public final class ClusterCertificates: Sendable {
     ///
     /// New files that peers would reject never replace files that peers accept. Such files are logged once, and
     /// rechecked until they are valid.
-    public func follow(logger: Logger) async {
+    public func watchFiles(logger: Logger) async {
         var seen = (stamps: firstStamps, signals: ReloadSignal.count)
-        var isPending = false
+        var needsReload = false
         var warnedAt = Date.distantPast
-        if let permissionWarning = content.locked({ $0.permissionWarning }) { logger.warning("\(permissionWarning)") }
-        checkCurrent(logger)
+        if let permissionWarning = files.locked({ $0.permissionWarning }) { logger.warning("\(permissionWarning)") }
+        checkCertificateInUse(logger)
         while !Task.isCancelled {
             warnOfExpiry(logger, &warnedAt)
             do { try await Task.sleep(for: ClusterCertificates.pollInterval) } catch { return }
-            let now = (stamps: paths.map(SecretFile.stamp), signals: ReloadSignal.count)
-            if now != seen || isPending {
-                seen = now
-                isPending = !reload(logger)
-                if !isPending { warnedAt = .distantPast }
+            let current = (stamps: paths.map(SecretFile.changeStamp), signals: ReloadSignal.count)
+            if current != seen || needsReload {
+                seen = current
+                needsReload = !reload(logger)
+                if !needsReload { warnedAt = .distantPast }
             } else if problem != nil {
-                checkCurrent(logger)
+                checkCertificateInUse(logger)
             }
         }
     }
 
     /// - Returns: whether the files on disk are now in use.
     func reload(_ logger: Logger) -> Bool {
-        let previous: CertificateFiles = content.locked { $0 }
+        let previous: CertificateFiles = files.locked { $0 }
         let renewed: CertificateFiles
         do throws(SecurityError) {
             renewed = try CertificateFiles(paths)
-            if let defect = renewed.defect(forProcess: name), previous.defect(forProcess: name) == nil {
-                throw SecurityError(path: paths[1], defect)
+            if let reason = renewed.rejectionReason(forProcess: name), previous.rejectionReason(forProcess: name) == nil
+            {
+                throw SecurityError(path: paths[1], reason)
             }
         } catch {
             if updateProblem("has not loaded its new certificate files, and keeps using the previous ones: \(error)") {
@@ -106,21 +109,21 @@ public final class ClusterCertificates: Sendable {
             }
             return false
         }
-        content.locked { $0 = renewed }
-        renewals.add(1, ordering: .relaxed)
-        logger.notice("certificate reloaded", metadata: ["end": "\(renewed.end)"])
-        if !previous.authorityKeys.isSubset(of: renewed.authorityKeys) {
+        files.locked { $0 = renewed }
+        renewalCount.add(1, ordering: .relaxed)
+        logger.notice("certificate reloaded", metadata: ["end": "\(renewed.expiresAt)"])
+        if !previous.caPublicKeys.isSubset(of: renewed.caPublicKeys) {
             connections.distrustAll()
             logger.notice("a CA was removed: closing the connections that were authenticated by certificate")
         }
-        checkCurrent(logger)
+        checkCertificateInUse(logger)
         return true
     }
 
-    private func checkCurrent(_ logger: Logger) {
-        let defect: String? = content.locked { $0 }.defect(forProcess: name).map { "\(paths[1]) \($0)" }
-        guard updateProblem(defect.map { "uses a certificate that peers reject: \($0)" }), let defect else { return }
-        logger.error("peers reject the certificate of this process", metadata: ["error": "\(defect)"])
+    private func checkCertificateInUse(_ logger: Logger) {
+        let reason: String? = files.locked { $0 }.rejectionReason(forProcess: name).map { "\(paths[1]) \($0)" }
+        guard updateProblem(reason.map { "uses a certificate that peers reject: \($0)" }), let reason else { return }
+        logger.error("peers reject the certificate of this process", metadata: ["error": "\(reason)"])
     }
 
     /// - Returns: whether the problem has changed.
@@ -129,26 +132,26 @@ public final class ClusterCertificates: Sendable {
     }
 
     private func warnOfExpiry(_ logger: Logger, _ warnedAt: inout Date) {
-        let (now, end, caExpiry) = (Date(), end, caExpiry)
+        let (now, expiresAt, caExpiresAt) = (Date(), expiresAt, caExpiresAt)
         guard now >= warnedAt + ClusterCertificates.day else { return }
-        if caExpiry < now + TimeInterval(Heartbeat.caWarningSeconds) {
+        if caExpiresAt < now + TimeInterval(Heartbeat.caWarningSeconds) {
             warnedAt = now
             logger.warning(
-                "a CA \(caExpiry < now ? "has expired" : "expires soon"); see `kv security replace-ca --help`",
-                metadata: ["end": "\(caExpiry)"])
+                "a CA \(caExpiresAt < now ? "has expired" : "expires soon"); see `kv security replace-ca --help`",
+                metadata: ["end": "\(caExpiresAt)"])
         }
-        guard end < now + SecurityDirectory.renewalTime else { return }
+        guard expiresAt < now + SecurityDirectory.renewalTime else { return }
         warnedAt = now
-        let state = end < now ? "has expired, so peers and clients reject it" : "expires soon"
+        let state = expiresAt < now ? "has expired, so peers and clients reject it" : "expires soon"
         logger.warning(
             "the certificate of this process \(state); run `kv security init` and copy the new files to this machine",
-            metadata: ["end": "\(end)"])
+            metadata: ["end": "\(expiresAt)"])
     }
 
     /// The TLS configuration for clients without a certificate of their own.
     /// - Parameter authority: the path of `ca.crt`.
     public static func client(authority: String) throws(SecurityError) -> TLSConfiguration {
-        clientConfiguration(try certificates(authority))
+        clientConfiguration(try loadCertificates(authority))
     }
 
     /// The TLS configuration for a node that has not saved its credentials yet. All arguments are PEM texts.
@@ -166,8 +169,8 @@ public final class ClusterCertificates: Sendable {
         return client
     }
 
-    static func certificates(_ path: String) throws(SecurityError) -> [NIOSSLCertificate] {
-        try SecretFile.inspect(path)
+    static func loadCertificates(_ path: String) throws(SecurityError) -> [NIOSSLCertificate] {
+        try SecretFile.requireReadable(path)
         do {
             let found = try NIOSSLCertificate.fromPEMFile(path)
             guard !found.isEmpty else { throw SecurityError(path: path, "contains no certificate") }
@@ -182,7 +185,7 @@ public final class ClusterCertificates: Sendable {
 
     /// The URI that identifies a process in its certificate. Host names and addresses only specify where the process
     /// can be reached.
-    public static func identity(_ name: String) -> String { "urn:kv:process:\(name)" }
+    public static func identityURI(_ name: String) -> String { "urn:kv:process:\(name)" }
 
     /// The suffix of a host name that identifies a process, for issuers that cannot write URIs, such as Helm. The
     /// domain never resolves.
@@ -190,12 +193,12 @@ public final class ClusterCertificates: Sendable {
 
     /// The names of the processes that a certificate identifies. Host names are ignored if the certificate has an
     /// identity URI.
-    static func processes(in certificate: NIOSSLCertificate) -> [String] {
+    static func processNames(in certificate: NIOSSLCertificate) -> [String] {
         var (uris, hosts): ([String], [String]) = ([], [])
         for name in certificate._subjectAlternativeNames() {
             guard let text = String(validating: name.contents, as: UTF8.self) else { continue }
-            if name.nameType == .uri, text.hasPrefix(identity("")) {
-                uris.append(String(text.dropFirst(identity("").count)))
+            if name.nameType == .uri, text.hasPrefix(identityURI("")) {
+                uris.append(String(text.dropFirst(identityURI("").count)))
             } else if name.nameType == .dnsName, text.hasSuffix(identityDomain) {
                 hosts.append(String(text.dropLast(identityDomain.count)))
             }
@@ -213,14 +216,16 @@ public final class ClusterCertificates: Sendable {
     package func isTrusted(_ channel: any Channel) -> Bool { connections.contains(channel) }
 
     /// The TLS handler for an HTTP server connection. Client certificates are optional.
-    public func httpHandler() -> NIOSSLServerHandler { NIOSSLServerHandler(context: content.locked { $0.http }) }
+    public func httpHandler() -> NIOSSLServerHandler {
+        NIOSSLServerHandler(context: files.locked { $0.httpServerContext })
+    }
 
     /// The mutual TLS handler for a connection between peers. Both sides must have a certificate.
-    /// - Parameter isAccepted: whether the other side opened the connection.
-    public func peerHandler(isAccepted: Bool) throws -> NIOSSLHandler {
-        isAccepted
-            ? NIOSSLServerHandler(context: content.locked { $0.peerServer })
-            : try NIOSSLClientHandler(context: content.locked { $0.peerClient }, serverHostname: nil)
+    /// - Parameter isInbound: whether the other side opened the connection.
+    public func peerHandler(isInbound: Bool) throws -> NIOSSLHandler {
+        isInbound
+            ? NIOSSLServerHandler(context: files.locked { $0.peerServerContext })
+            : try NIOSSLClientHandler(context: files.locked { $0.peerClientContext }, serverHostname: nil)
     }
 }
 
@@ -230,7 +235,7 @@ extension Channel {
     public func certifiedNames() -> [String] {
         do {
             guard let certificate = try pipeline.syncOperations.nioSSL_peerCertificate() else { return [] }
-            return ClusterCertificates.processes(in: certificate)
+            return ClusterCertificates.processNames(in: certificate)
         } catch {
             return []  // the connection does not use TLS
         }
@@ -241,7 +246,7 @@ extension Channel {
     package func credential() -> Credential {
         let certificate: NIOSSLCertificate? = try? pipeline.syncOperations.nioSSL_peerCertificate()
         return Credential(
-            names: certificate.map(ClusterCertificates.processes) ?? [],
-            start: certificate.map { Int($0.notValidBefore) })
+            names: certificate.map(ClusterCertificates.processNames) ?? [],
+            validFrom: certificate.map { Int($0.notValidBefore) })
     }
 }

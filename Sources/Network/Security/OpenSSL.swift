@@ -16,7 +16,7 @@ struct OpenSSL {
         let validity: ClosedRange<Int>
     }
 
-    private static let newKey = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"]
+    private static let newKeyArguments = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"]
 
     let directory: String
 
@@ -31,14 +31,15 @@ struct OpenSSL {
         try files.write("", to: "index")
         try files.write(Self.configuration(for: spec, in: scratch), to: "config")
         let (common, request) = (["-config", "\(scratch)/config"], "\(scratch)/request")
-        try require(["req", "-new"] + common + Self.newKey + ["-keyout", "\(stem).key", "-out", request])
+        try runChecked(["req", "-new"] + common + Self.newKeyArguments + ["-keyout", "\(stem).key", "-out", request])
         let signer =
             isSelfSigned ? ["-selfsign", "-keyfile", "\(stem).key"] : ["-cert", "ca.crt", "-keyfile", "ca.key"]
         // Sign with `openssl ca`, because before OpenSSL 3.4 no other subcommand can set the start date.
         let dates = [
             "-startdate", Self.date(spec.validity.lowerBound), "-enddate", Self.date(spec.validity.upperBound),
         ]
-        try require(["ca", "-batch", "-notext"] + common + signer + dates + ["-in", request, "-out", "\(stem).crt"])
+        try runChecked(
+            ["ca", "-batch", "-notext"] + common + signer + dates + ["-in", request, "-out", "\(stem).crt"])
     }
 
     private static func date(_ seconds: Int) -> String {
@@ -72,7 +73,7 @@ struct OpenSSL {
     }
 
     /// Runs `openssl`, and throws if it fails.
-    func require(_ arguments: [String]) throws(SecurityError) {
+    func runChecked(_ arguments: [String]) throws(SecurityError) {
         let (status, output) = try run(arguments)
         switch status {
         case 0: return

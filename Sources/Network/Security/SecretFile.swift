@@ -17,7 +17,7 @@ enum SecretFile {
     }
 
     /// Removes all permissions except the owner's.
-    static func restrict(_ path: String) throws(SecurityError) {
+    static func restrictToOwner(_ path: String) throws(SecurityError) {
         guard chmod(path, 0o600) == 0 else {
             throw SecurityError(path: path, "cannot set its mode to 0600; run the command as the file's owner")
         }
@@ -28,11 +28,11 @@ enum SecretFile {
     /// - Parameter user: the user that reads the file.
     /// - Returns: a warning for the operator if every user can access the file. The caller may still use the file.
     /// - Throws: if this process cannot read the file, or if the file belongs to `user` and other users can read it.
-    static func check(_ path: String, user: uid_t = geteuid()) throws(SecurityError) -> String? {
-        let file = try inspect(path)
-        let isOwn = file.st_uid == user && user != 0
-        let imposed: UInt32 = GroupVolume.imposedPermissions(ofDirectory: parentDirectory(of: path)) & 0o070
-        guard !isOwn || UInt32(file.st_mode) & 0o077 & ~imposed == 0 else {
+    static func checkKeyPermissions(_ path: String, user: uid_t = geteuid()) throws(SecurityError) -> String? {
+        let file = try requireReadable(path)
+        let isOwnedByUser = file.st_uid == user && user != 0
+        let volumePermissions: UInt32 = GroupVolume.imposedPermissions(ofDirectory: parentDirectory(of: path)) & 0o070
+        guard !isOwnedByUser || UInt32(file.st_mode) & 0o077 & ~volumePermissions == 0 else {
             throw SecurityError(path: path, "is accessible to users other than its owner; run chmod 600 on it")
         }
         guard file.st_mode & 0o007 != 0 else { return nil }
@@ -42,14 +42,14 @@ enum SecretFile {
     /// Checks that this process can read the file at `path`, and returns the file's `stat`. Follows symbolic links.
     /// - Throws: if the file is missing or unreadable. The error suggests a fix.
     @discardableResult
-    static func inspect(_ path: String) throws(SecurityError) -> stat {
+    static func requireReadable(_ path: String) throws(SecurityError) -> stat {
         var file = stat()
         guard stat(path, &file) == 0 else {
-            let why =
+            let problem =
                 errno == ENOENT
                 ? "is missing; check the path, or run `kv security init` if the cluster has no certificates yet"
                 : String(cString: strerror(errno))
-            throw SecurityError(path: path, why)
+            throw SecurityError(path: path, problem)
         }
         guard access(path, R_OK) == 0 else {
             let digits = String(file.st_mode & 0o7777, radix: 8)
@@ -69,7 +69,7 @@ enum SecretFile {
     /// A value that changes whenever the file at `path` does, including when a symbolic link in the path is retargeted,
     /// which is how Kubernetes renews secrets. Includes permissions, so that an unreadable file is retried after chown
     /// or chmod.
-    static func stamp(_ path: String) -> [Int64] {
+    static func changeStamp(_ path: String) -> [Int64] {
         var file = stat()
         guard stat(path, &file) == 0 else { return [] }  // a missing file differs from every existing one
         let time = file.st_mtim

@@ -22,9 +22,9 @@ public struct SecurityDirectory: Sendable {
         }
     }
 
-    private static let authorityDays = 3_650
-    private static let memberDays = 730
-    package static let certificateLifetime = TimeInterval(memberDays * 24 * 3_600)
+    private static let caLifetimeDays = 3_650
+    private static let certificateLifetimeDays = 730
+    package static let certificateLifetime = TimeInterval(certificateLifetimeDays * 24 * 3_600)
     /// Certificates that expire within this time are renewed, and processes warn about them.
     public static let renewalTime: TimeInterval = 30 * 24 * 3_600
     /// New certificates are backdated by this much, for machines whose clocks are behind this one's.
@@ -36,8 +36,10 @@ public struct SecurityDirectory: Sendable {
 
     private var openssl: OpenSSL { OpenSSL(directory: path) }
 
+    /// The path of the token file.
     public var tokens: String { "\(path)/tokens.json" }
 
+    /// Whether this directory contains a file named `name`.
     public func has(_ name: String) -> Bool { FileManager.default.fileExists(atPath: "\(path)/\(name)") }
 
     /// Creates the directory, accessible only to its owner.
@@ -68,11 +70,11 @@ public struct SecurityDirectory: Sendable {
 
     /// When the CA that signs new certificates expires. That CA is the first in `ca.crt`.
     package func caExpiry() throws(SecurityError) -> Date {
-        ClusterCertificates.end(of: try ClusterCertificates.certificates("\(path)/ca.crt").prefix(1))
+        ClusterCertificates.earliestExpiry(of: try ClusterCertificates.loadCertificates("\(path)/ca.crt").prefix(1))
     }
 
     /// Creates a new signing CA, and keeps the previous CAs in `ca.crt`. If the call is interrupted, repeat it.
-    package func addAuthority(cluster: String) throws(SecurityError) {
+    package func addSigningCA(cluster: String) throws(SecurityError) {
         let old = try read("ca.crt")
         defer { ["ca.new.crt", "ca.new.key"].forEach(remove) }
         try makeAuthority(cluster: cluster, file: "ca.new")
@@ -82,9 +84,9 @@ public struct SecurityDirectory: Sendable {
 
     /// Keeps only the first CA in `ca.crt`.
     /// - Throws: if that CA has not signed the certificate of one of the processes.
-    package func removeOldAuthorities(members: [String]) throws(SecurityError) {
+    package func removeOldCAs(members: [String]) throws(SecurityError) {
         defer { remove("ca.new.crt") }
-        try openssl.require(["x509", "-in", "ca.crt", "-out", "ca.new.crt"])
+        try openssl.runChecked(["x509", "-in", "ca.crt", "-out", "ca.new.crt"])
         for name in members where try !openssl.succeeds(["verify", "-CAfile", "ca.new.crt", "\(name).crt"]) {
             throw SecurityError(
                 path: "\(path)/\(name).crt",
@@ -101,9 +103,9 @@ public struct SecurityDirectory: Sendable {
             extensions: [
                 "basicConstraints = critical, CA:TRUE, pathlen:0", "keyUsage = critical, keyCertSign, cRLSign",
             ],
-            validity: validity(days: Self.authorityDays))
+            validity: validity(days: Self.caLifetimeDays))
         try openssl.issue(spec, as: file, isSelfSigned: true)
-        try SecretFile.restrict("\(path)/\(file).key")
+        try SecretFile.restrictToOwner("\(path)/\(file).key")
     }
 
     /// Creates a certificate for `member`, unless it has one that is valid for longer than `renewalTime`.
@@ -116,18 +118,19 @@ public struct SecurityDirectory: Sendable {
             throw SecurityError(
                 path: "\(path)/ca.key", "is missing; restore this CA key, which is required to sign new certificates")
         }
-        let names = member.hosts.map { SecurityDirectory.isAddress($0) ? "IP:\($0)" : "DNS:\($0)" }
+        let names = member.hosts.map { SecurityDirectory.isIPAddress($0) ? "IP:\($0)" : "DNS:\($0)" }
         let spec = OpenSSL.CertificateSpec(
             subject: ["CN = \(member.name)"],
             extensions: [
                 "basicConstraints = critical, CA:FALSE", "keyUsage = critical, digitalSignature",
                 "extendedKeyUsage = serverAuth, clientAuth", "authorityKeyIdentifier = keyid",
-                "subjectAltName = URI:" + ([ClusterCertificates.identity(member.name)] + names).joined(separator: ", "),
-            ], validity: validity(days: Self.memberDays, replacing: certificate))
+                "subjectAltName = URI:"
+                    + ([ClusterCertificates.identityURI(member.name)] + names).joined(separator: ", "),
+            ], validity: validity(days: Self.certificateLifetimeDays, replacing: certificate))
         // Restrict only a new key file. An existing file keeps its permissions, which its server may rely on.
         let isNewKey = !has(key)
         try openssl.issue(spec, as: member.name, isSelfSigned: false)
-        if isNewKey { try SecretFile.restrict("\(path)/\(key)") }
+        if isNewKey { try SecretFile.restrictToOwner("\(path)/\(key)") }
         return true
     }
 
@@ -140,7 +143,7 @@ public struct SecurityDirectory: Sendable {
         let now = Int(Date().timeIntervalSince1970)
         // If the file is missing or corrupt, there is no previous start date to respect.
         let previous: Int =
-            file.flatMap { try? ClusterCertificates.certificates("\(path)/\($0)") }?[0].notValidBefore ?? 0
+            file.flatMap { try? ClusterCertificates.loadCertificates("\(path)/\($0)") }?[0].notValidBefore ?? 0
         // A start date far in the future came from a wrong clock. No process has loaded that certificate, so ignore it.
         let earliest: Int = previous <= now + Self.backdatingSeconds ? min(previous + 1, now) : 0
         return max(now - Self.backdatingSeconds, earliest)...now + days * 86_400
@@ -148,13 +151,13 @@ public struct SecurityDirectory: Sendable {
 
     /// The member's host names and addresses for which its certificate is not valid.
     package func missingHosts(of member: Member) throws(SecurityError) -> [String] {
-        let chain: [NIOSSLCertificate] = try ClusterCertificates.certificates("\(path)/\(member.name).crt")
+        let chain: [NIOSSLCertificate] = try ClusterCertificates.loadCertificates("\(path)/\(member.name).crt")
         return member.hosts.filter { !CertifiedHosts(chain[0]).contains($0) }
     }
 
     package func read(_ name: String) throws(SecurityError) -> String {
         let file = "\(path)/\(name)"
-        try SecretFile.inspect(file)
+        try SecretFile.requireReadable(file)
         do {
             return try String(contentsOfFile: file, encoding: .utf8)
         } catch {
@@ -163,7 +166,7 @@ public struct SecurityDirectory: Sendable {
     }
 
     /// Issues the certificate of an invited node. Its hosts are kept in `NAME.hosts` for renewals.
-    package func invite(_ member: Member) throws(SecurityError) {
+    package func issueCertificateForInvitedNode(_ member: Member) throws(SecurityError) {
         _ = try makeCertificate(member, renewing: true)
         try write(member.hosts.map { $0 + "\n" }.joined(), to: "\(member.name).hosts")
     }
@@ -180,7 +183,7 @@ public struct SecurityDirectory: Sendable {
         return try openssl.succeeds(["x509", "-checkend", "\(seconds)", "-noout", "-in", certificate])
     }
 
-    private static func isAddress(_ host: String) -> Bool {
+    private static func isIPAddress(_ host: String) -> Bool {
         host.contains(":") || host.allSatisfy { $0.isWholeNumber || $0 == "." }
     }
 

@@ -7,7 +7,9 @@ extension TokenLedger {
             text.utf8.count == count && text.utf8.allSatisfy("0123456789abcdef".utf8.contains)
         }
         for token in tokens {
-            guard AccessToken.isName(token.name) else { return "a token's name must have \(AccessToken.names)" }
+            guard AccessToken.isValidName(token.name) else {
+                return "a token's name must have \(AccessToken.nameRequirements)"
+            }
             guard isHexadecimal(token.sha256, count: 2 * SHA256.byteCount) else {
                 return "sha256 of \"\(token.name)\" is not 64 lowercase hexadecimal digits"
             }
@@ -30,16 +32,16 @@ extension TokenFile {
     package var ledger: TokenLedger { TokenLedger(tokens: entries.map(\.token), revoked: revoked) }
 
     /// Adds a backup's tokens and revocations, and removes the entries that are revoked.
-    /// - Parameter known: the tokens and revocations that this file and this machine's processes already have.
+    /// - Parameter existing: the tokens and revocations that this file and this machine's processes already have.
     /// - Returns: the names of the backup's valid tokens that were skipped, because a file holds only one token per
     ///   name.
-    package mutating func restore(_ backup: TokenLedger, known: TokenLedger) -> [String] {
-        let (merged, saved) = (known.merging(backup), Set(backup.tokens.map(\.sha256)))
+    package mutating func restore(_ backup: TokenLedger, existing: TokenLedger) -> [String] {
+        let (merged, backupHashes) = (existing.merging(backup), Set(backup.tokens.map(\.sha256)))
         let revokedFingerprints = Set(merged.revoked)
         revoked = merged.revoked
         entries.removeAll { revokedFingerprints.contains($0.token.fingerprint) }
         var skipped: [String] = []
-        for token in merged.tokens where saved.contains(token.sha256) {
+        for token in merged.tokens where backupHashes.contains(token.sha256) {
             let others = entries.filter { $0.token.sha256 != token.sha256 }
             guard let entry = Entry(token), !others.contains(where: { $0.name == token.name }) else {
                 skipped.append(token.name)

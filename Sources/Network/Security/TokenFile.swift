@@ -31,13 +31,13 @@ public struct TokenFile: Sendable {
     /// The fingerprints of the tokens that were removed or replaced.
     var revoked: [String] = []
     /// When `write` last wrote the file, in milliseconds since 1970; `nil` if another program created it.
-    private(set) var changed: UInt64?
+    private(set) var modifiedAt: UInt64?
 
     public init(_ entries: [Entry] = []) { self.entries = entries }
 
     /// - Throws: `SecurityError` that names the problem in the file.
     public init(path: String) throws(SecurityError) {
-        try SecretFile.inspect(path)
+        try SecretFile.requireReadable(path)
         let content: Content
         do {
             content = try JSONDecoder().decode(Content.self, from: Data(contentsOf: URL(fileURLWithPath: path)))
@@ -48,12 +48,13 @@ public struct TokenFile: Sendable {
         }
         entries = content.tokens
         revoked = content.revoked ?? []
-        changed = content.changed
-        var seen: Set<String> = []
+        modifiedAt = content.changed
+        var seenNames: Set<String> = []
         for entry in entries {
-            guard AccessToken.isName(entry.name), seen.insert(entry.name).inserted else {
+            guard AccessToken.isValidName(entry.name), seenNames.insert(entry.name).inserted else {
                 throw SecurityError(
-                    path: path, "the token name \"\(entry.name)\" must be unique and have \(AccessToken.names)")
+                    path: path,
+                    "the token name \"\(entry.name)\" must be unique and have \(AccessToken.nameRequirements)")
             }
             guard entry.digest != nil else {
                 throw SecurityError(path: path, "sha256 of \"\(entry.name)\" is not 64 hexadecimal digits")
@@ -91,7 +92,7 @@ public struct TokenFile: Sendable {
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
         let now = UInt64(max(0, Date().timeIntervalSince1970 * 1_000))
         let content = Content(
-            tokens: entries, revoked: revoked.isEmpty ? nil : revoked, changed: max(now, (changed ?? 0) &+ 1))
+            tokens: entries, revoked: revoked.isEmpty ? nil : revoked, changed: max(now, (modifiedAt ?? 0) &+ 1))
         do {
             try SecretFile.write(encoder.encode(content) + Data("\n".utf8), to: path)
         } catch {
@@ -115,8 +116,8 @@ extension TokenFile.Entry {
         let digits = Array(sha256.utf8)
         guard digits.count == 2 * SHA256.byteCount else { return nil }
         var bytes: [UInt8] = []
-        for place in stride(from: 0, to: digits.count, by: 2) {
-            guard let byte = UInt8(String(decoding: digits[place..<place + 2], as: UTF8.self), radix: 16) else {
+        for offset in stride(from: 0, to: digits.count, by: 2) {
+            guard let byte = UInt8(String(decoding: digits[offset..<offset + 2], as: UTF8.self), radix: 16) else {
                 return nil
             }
             bytes.append(byte)

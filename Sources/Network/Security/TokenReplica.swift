@@ -7,7 +7,7 @@ package import KVProtocols
 package struct TokenReplica: Hashable, Sendable, Codable {
     package private(set) var ledger = TokenLedger()
     /// The tokens that the token file had at the last import. Each maps to the earliest modification time
-    /// (`TokenFile.changed`) of an imported file that contained the token.
+    /// (`TokenFile.modifiedAt`) of an imported file that contained the token.
     private var imported: [TokenLedger.Token: UInt64] = [:]
 
     package static func path(inDataDirectory directory: String) -> String { "\(directory)/.kv/cluster-tokens.json" }
@@ -15,7 +15,7 @@ package struct TokenReplica: Hashable, Sendable, Codable {
     /// - Returns: `nil` if the file does not exist.
     package static func read(_ path: String) throws(SecurityError) -> TokenReplica? {
         guard access(path, F_OK) == 0 || errno != ENOENT else { return nil }
-        try SecretFile.inspect(path)
+        try SecretFile.requireReadable(path)
         do {
             return try JSONDecoder().decode(TokenReplica.self, from: Data(contentsOf: URL(fileURLWithPath: path)))
         } catch {
@@ -33,12 +33,12 @@ package struct TokenReplica: Hashable, Sendable, Codable {
     package mutating func importFile(_ file: TokenFile) {
         let current = file.entries.map(\.token)
         var (tokens, revoked) = (current, file.revoked)
-        var next: [TokenLedger.Token: UInt64] = [:]
-        for token in current { next[token] = min(imported[token] ?? UInt64.max, file.changed ?? 0) }
-        let changed = file.changed ?? UInt64.max
+        var nowImported: [TokenLedger.Token: UInt64] = [:]
+        for token in current { nowImported[token] = min(imported[token] ?? UInt64.max, file.modifiedAt ?? 0) }
+        let fileModifiedAt = file.modifiedAt ?? UInt64.max
         // Find the tokens that were deleted or edited. Skip a token if the file predates it: an older copy of the file
         // lacks newer tokens, although no operator deleted them.
-        for (old, since) in imported where next[old] == nil && changed >= since {
+        for (old, firstImportedAt) in imported where nowImported[old] == nil && fileModifiedAt >= firstImportedAt {
             guard var edited = current.first(where: { $0.sha256 == old.sha256 }) else {
                 revoked.append(old.fingerprint)
                 continue
@@ -47,7 +47,7 @@ package struct TokenReplica: Hashable, Sendable, Codable {
             tokens.append(edited)
         }
         merge(TokenLedger(tokens: tokens, revoked: revoked))
-        imported = next
+        imported = nowImported
     }
 }
 

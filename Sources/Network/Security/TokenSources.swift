@@ -5,40 +5,44 @@ internal import KVProtocols
 struct TokenSources {
     /// While reports to the controller fail, the ledger is attached to only one report in this many. A ledger can be
     /// large, so it must not delay an election or accompany every retry.
-    private static let failuresPerLedger = 8
+    private static let failedReportsPerLedgerResend = 8
 
     private(set) var file: TokenFile
     private var replica: TokenReplica?
-    private var saved: TokenReplica?
+    private var savedReplica: TokenReplica?
+    /// Whether the replica has tokens or revocations that the controller's last ledger lacked.
     private var isAheadOfController = false
-    private var failedReports = 0
+    private var failedReportCount = 0
     /// The fingerprints of tokens that an unverified sender reported as revoked. This process rejects those tokens
     /// until `endSuspensions`, but never saves or reports the fingerprints.
-    private var suspended: Set<String> = []
+    private var suspendedFingerprints: Set<String> = []
 
     init(file: TokenFile) { self.file = file }
 
-    var entries: [TokenFile.Entry] { unrevoked.filter { !suspended.contains($0.token.fingerprint) } }
+    /// The tokens that the process accepts.
+    var entries: [TokenFile.Entry] { unrevokedEntries.filter { !suspendedFingerprints.contains($0.token.fingerprint) } }
 
-    var hasSuspensions: Bool { !suspended.isEmpty }
+    var hasSuspensions: Bool { !suspendedFingerprints.isEmpty }
 
-    private var unrevoked: [TokenFile.Entry] {
+    private var unrevokedEntries: [TokenFile.Entry] {
         replica?.ledger.tokens.compactMap { TokenFile.Entry($0) } ?? file.entries
     }
 
-    var unsaved: TokenReplica? { replica == saved ? nil : replica }
+    var unsavedReplica: TokenReplica? { replica == savedReplica ? nil : replica }
 
+    /// The next report to the controller about this process's ledger.
     var report: TokenReport {
         // While no controller responds, reports go to the other nodes. Attach the ledger from time to time, because
         // those nodes may have lost their revocations.
-        let isDue = failedReports > 0 && failedReports.isMultiple(of: Self.failuresPerLedger)
+        let shouldResendLedger =
+            failedReportCount > 0 && failedReportCount.isMultiple(of: Self.failedReportsPerLedgerResend)
         return TokenReport(
-            digest: replica?.ledger.digest, saved: replica?.ledger.digest == saved?.ledger.digest,
-            ledger: isAheadOfController || isDue ? replica?.ledger : nil)
+            digest: replica?.ledger.digest, saved: replica?.ledger.digest == savedReplica?.ledger.digest,
+            ledger: isAheadOfController || shouldResendLedger ? replica?.ledger : nil)
     }
 
     mutating func restore(_ stored: TokenReplica?) {
-        (replica, saved) = (stored, stored)
+        (replica, savedReplica) = (stored, stored)
         reload(file)
     }
 
@@ -50,7 +54,7 @@ struct TokenSources {
     /// Merges the controller's response to `report` into the replica.
     /// - Parameter ledger: the controller's ledger, if the response included it.
     mutating func receive(_ ledger: TokenLedger?) {
-        (isAheadOfController, failedReports) = (false, 0)
+        (isAheadOfController, failedReportCount) = (false, 0)
         guard let ledger else { return }
         if replica == nil {
             replica = TokenReplica()
@@ -60,17 +64,17 @@ struct TokenSources {
         isAheadOfController = replica?.ledger.digest != ledger.digest
     }
 
-    mutating func noteFailedReport() { failedReports += 1 }
+    mutating func noteFailedReport() { failedReportCount += 1 }
 
     /// Revokes the tokens, or only suspends them if the sender is not verified. Ignores unknown fingerprints, so that a
     /// sender cannot fill the ledger.
     mutating func revoke(_ fingerprints: [String], isVerified: Bool) {
-        let valid = Set(unrevoked.map(\.token.fingerprint)).intersection(fingerprints)
-        guard isVerified else { return suspended.formUnion(valid) }
+        let valid = Set(unrevokedEntries.map(\.token.fingerprint)).intersection(fingerprints)
+        guard isVerified else { return suspendedFingerprints.formUnion(valid) }
         if !valid.isEmpty { receive(TokenLedger(revoked: Array(valid))) }
     }
 
-    mutating func endSuspensions() { suspended = [] }
+    mutating func endSuspensions() { suspendedFingerprints = [] }
 
-    mutating func markSaved(_ replica: TokenReplica) { saved = replica }
+    mutating func markSaved(_ replica: TokenReplica) { savedReplica = replica }
 }

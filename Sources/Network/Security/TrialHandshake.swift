@@ -6,18 +6,18 @@ import NIOSSL
 /// connection, so those checks need not be reimplemented.
 enum TrialHandshake {
     /// The number of round trips, which is enough for a TLS 1.3 handshake with a retry.
-    private static let rounds = 4
+    private static let roundTripCount = 4
 
     /// - Throws: the error with which either side rejects the other.
     static func run(server: NIOSSLContext, client: NIOSSLContext) throws {
-        let (accepting, dialling) = (EmbeddedChannel(), EmbeddedChannel())
-        defer { [accepting, dialling].forEach(discard) }
-        try accepting.pipeline.syncOperations.addHandler(NIOSSLServerHandler(context: server))
-        try dialling.pipeline.syncOperations.addHandler(NIOSSLClientHandler(context: client, serverHostname: nil))
+        let (serverChannel, clientChannel) = (EmbeddedChannel(), EmbeddedChannel())
+        defer { [serverChannel, clientChannel].forEach(discard) }
+        try serverChannel.pipeline.syncOperations.addHandler(NIOSSLServerHandler(context: server))
+        try clientChannel.pipeline.syncOperations.addHandler(NIOSSLClientHandler(context: client, serverHostname: nil))
         let address = try SocketAddress(ipAddress: "127.0.0.1", port: 0)
-        for channel in [accepting, dialling] { channel.connect(to: address, promise: nil) }
-        for _ in 0..<rounds {
-            for (sender, receiver) in [(dialling, accepting), (accepting, dialling)] {
+        for channel in [serverChannel, clientChannel] { channel.connect(to: address, promise: nil) }
+        for _ in 0..<roundTripCount {
+            for (sender, receiver) in [(clientChannel, serverChannel), (serverChannel, clientChannel)] {
                 while let bytes = try sender.readOutbound(as: ByteBuffer.self) { try receiver.writeInbound(bytes) }
             }
         }

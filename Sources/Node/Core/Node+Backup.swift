@@ -11,25 +11,27 @@ extension Node: BackupSource {
     /// The timeout, in milliseconds, of one step, which is one request to the leader for the next records. The timeout
     /// is long because the records may take a long time on a slow link, and a retry would queue them again. If the
     /// leader fails, its closed link ends the wait sooner.
-    private static let backupStepMilliseconds: UInt64 = 30_000
+    private static let backupStepTimeout: UInt64 = 30_000
 
     public func clusterMap() async -> ClusterMap? { await core.perform { $0.cluster.map } ?? nil }
 
     public func backUp(_ partition: PartitionID, _ request: BackupRequest) async -> BackupReply {
-        await Self.backupPage(request) { await sendToLeader(of: partition, .backup(partition, $0), deadline: $1) }
+        await Self.collectBackupPage(request) {
+            await sendToLeader(of: partition, .backup(partition, $0), deadline: $1)
+        }
     }
 
     /// Collects the replies to many short requests (steps) into one page. Short steps do not hold up the leader's other
     /// work, and large pages save round trips to a distant client.
-    static func backupPage(
+    static func collectBackupPage(
         _ request: BackupRequest, sendRequest: (BackupRequest, _ deadline: UInt64) async -> PeerReply?
     ) async -> BackupReply {
         let began = Clocks.monotonicMilliseconds()
-        let deadline = began + Self.peerRequestMilliseconds
+        let deadline = began + Self.peerRequestTimeoutMilliseconds
         var (request, page, bytes) = (request, BackupReply(.waiting), 0)
         while true {
             var step = BackupReply(.notLeader)
-            if case .backup(let reply)? = await sendRequest(request, began + Self.backupStepMilliseconds) {
+            if case .backup(let reply)? = await sendRequest(request, began + Self.backupStepTimeout) {
                 step = reply
             }
             switch step.state {
@@ -50,7 +52,7 @@ extension Node: BackupSource {
     }
 
     public func raiseVersions(in partition: PartitionID, to counter: UInt64) async -> Bool {
-        let deadline = Clocks.monotonicMilliseconds() + Self.peerRequestMilliseconds
+        let deadline = Clocks.monotonicMilliseconds() + Self.peerRequestTimeoutMilliseconds
         while Clocks.monotonicMilliseconds() < deadline {
             let reply = await sendToLeader(of: partition, .versionFloor(partition, counter), deadline: deadline)
             if reply == .outcome(.passed) { return true }
@@ -63,7 +65,7 @@ extension Node: BackupSource {
         guard let leader = await core.perform({ $0.operations.leader(of: partition) }) ?? nil else { return nil }
         let reply = await core.sendRequest(leader, request, deadline: deadline)
         switch reply {
-        case nil, .outcome(.refused(.notLeader))?: core.put(.invalidateLeader(leader, [partition]))
+        case nil, .outcome(.rejected(.notLeader))?: core.put(.invalidateLeader(leader, [partition]))
         case .backup(let step)? where step.state == .notLeader: core.put(.invalidateLeader(leader, [partition]))
         default: break
         }

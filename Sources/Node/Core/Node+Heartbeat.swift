@@ -17,16 +17,16 @@ extension Node {
 
     /// How long an unreachable controller is assumed to be in an ordinary election. During this time heartbeats are
     /// retried early, and nothing is logged.
-    private var electionMilliseconds: UInt64 { settings.controlAddress == nil ? 0 : 3_000 }
+    private var controllerElectionMilliseconds: UInt64 { settings.controlAddress == nil ? 0 : 3_000 }
 
     /// Sends heartbeats to the controller until cancelled. The node keeps serving while the controller is unreachable.
-    func heartbeats() async {
+    func runHeartbeatLoop() async {
         var wasReachable = true
         var respondedAt = Clocks.monotonicMilliseconds()
         while !Task.isCancelled {
             let started = Clocks.monotonicMilliseconds()
             var interval = settings.heartbeatMilliseconds
-            let isElecting = started < respondedAt + electionMilliseconds
+            let isElecting = started < respondedAt + controllerElectionMilliseconds
             switch await sendHeartbeat(isFirstFailure: wasReachable && !isElecting) {
             case .stopped: return
             case .resend: continue
@@ -35,11 +35,11 @@ extension Node {
             case .responded(let next):
                 if !wasReachable { logger.notice("controller reconnected") }
                 (wasReachable, respondedAt) = (true, started)
-                interval = HeartbeatExchange.interval(usual: settings.heartbeatMilliseconds, wanted: next)
+                interval = HeartbeatExchange.interval(configured: settings.heartbeatMilliseconds, requested: next)
             }
-            let spent = Clocks.monotonicMilliseconds() - started
-            let rest = Int64(interval) - Int64(spent)
-            do { try await self.rest.rest(milliseconds: max(10, rest)) } catch { return }
+            let elapsed = Clocks.monotonicMilliseconds() - started
+            let remaining = Int64(interval) - Int64(elapsed)
+            do { try await self.heartbeatTimer.sleep(milliseconds: max(10, remaining)) } catch { return }
         }
     }
 
@@ -48,28 +48,30 @@ extension Node {
     /// the node's boot counter.
     func reportBoot() async {
         for _ in 0..<3 {
-            guard case .resend = await sendHeartbeat(isFirstFailure: electionMilliseconds == 0) else { return }
+            guard case .resend = await sendHeartbeat(isFirstFailure: controllerElectionMilliseconds == 0) else {
+                return
+            }
         }
     }
 
     /// Stops the core if the controller has replaced this node with a new member.
     /// - Throws: `NodeReplaced` in that case, or the error of the clean stop.
     func stopIfReplaced() async throws {
-        guard let reason = session.rejoinReason, !Task.isCancelled else { return }
+        guard let reason = controllerSession.rejoinReason, !Task.isCancelled else { return }
         if let error = await core.stop() { throw error }
         throw NodeReplaced(reason: reason)
     }
 
     private func sendHeartbeat(isFirstFailure: Bool) async -> HeartbeatResult {
-        guard let report = await onCore({ $0.report() }) else { return .stopped }
-        watchdog.remember(report)
+        guard let report = await performOnCore({ $0.report() }) else { return .stopped }
+        watchdog.recordReport(report)
         do {
             var heartbeat = heartbeat(from: report)
-            let holdingsRecipient = session.holdingsRecipient
-            if holdingsRecipient != nil { heartbeat.holdings = await onCore { CoreReporter.holdings(of: $0) } }
+            let holdingsRecipient = controllerSession.holdingsRecipient
+            if holdingsRecipient != nil { heartbeat.holdings = await performOnCore { CoreReporter.holdings(of: $0) } }
             let reply = try await controller.heartbeat(heartbeat)
-            session.delivered(holdingsRecipient)
-            return await take(reply, report)
+            controllerSession.markHoldingsDelivered(holdingsRecipient)
+            return await handleReply(reply, report)
         } catch is CancellationError {
             return .stopped
         } catch {
@@ -82,7 +84,7 @@ extension Node {
     }
 
     /// Sends a heartbeat while the core is blocked. The reply is discarded, because only the core could act on it.
-    private func reportBlockage(_ report: CoreReport) async {
+    private func reportBlockedCore(_ report: CoreReport) async {
         do {
             _ = try await controller.heartbeat(heartbeat(from: report))
         } catch {
@@ -90,17 +92,19 @@ extension Node {
         }
     }
 
-    private func onCore<Value: Sendable>(_ body: @escaping @Sendable (NodeCore) -> Value) async -> Value? {
+    /// Runs `body` on the core. If the core is blocked, ends all watches and reports the blockage to the controller.
+    /// Returns `nil` if the core has stopped.
+    private func performOnCore<Value: Sendable>(_ body: @escaping @Sendable (NodeCore) -> Value) async -> Value? {
         await watchdog.perform(on: core, logger: logger, body) { report in
             self.watchInbox.endAll()
-            await self.reportBlockage(report)
+            await self.reportBlockedCore(report)
         }
     }
 
     private func heartbeat(from report: CoreReport) -> Heartbeat {
-        var heartbeat = exchange.heartbeat(from: report)
-        noteLinks(in: &heartbeat)
-        heartbeat.traffic?.disk = report.statistics.flatMap { disk.disk($0.backend) }
+        var heartbeat = heartbeatExchange.heartbeat(from: report)
+        addUnreachablePeers(to: &heartbeat)
+        heartbeat.traffic?.disk = report.statistics.flatMap { diskSize.usage($0.backend) }
         let (backend, now) = (settings.backendLabel, Clocks.monotonicMilliseconds())
         heartbeat.backend = backend.type
         if backend.name != backend.type { heartbeat.backendName = backend.name }
@@ -110,29 +114,33 @@ extension Node {
     }
 
     private func updateLinks(after reply: HeartbeatReply?, _ report: CoreReport) {
-        guard let identity = report.identity.flatMap({ exchange.copies.linkIdentity($0, after: reply) }) else { return }
+        guard
+            let identity = report.identity.flatMap({ heartbeatExchange.copyGuard.updateLinkIdentity($0, after: reply) })
+        else { return }
         network.update(identity: identity)
     }
 
-    private func take(_ reply: HeartbeatReply, _ report: CoreReport) async -> HeartbeatResult {
-        guard let step = await onCore({ self.exchange.apply(reply, to: $0) }) else { return .stopped }
+    private func handleReply(_ reply: HeartbeatReply, _ report: CoreReport) async -> HeartbeatResult {
+        guard let step = await performOnCore({ self.heartbeatExchange.apply(reply, to: $0) }) else { return .stopped }
         updateLinks(after: reply, report)
-        let rest = HeartbeatResult.responded(next: reply.nextMilliseconds)
+        let responded = HeartbeatResult.responded(next: reply.nextMilliseconds)
         if step != .ignored { network.update(missedBy: reply.missedBy ?? []) }
         switch step {
-        case .ignored: return rest
+        case .ignored: return responded
         case .wait(let milliseconds): return .responded(next: milliseconds)
         case .replaced: return .stopped
         case .accepted: break
         case .newIdentity(let identity):
-            guard await core.durable() else { return rest }
+            guard await core.waitUntilDurable() else { return responded }
             network.update(identity: identity)
         }
-        if let map = reply.map, let identity = await onCore({ self.exchange.install(map, in: $0) }) ?? nil {
-            take(level: map.level)
+        if let map = reply.map,
+            let identity = await performOnCore({ self.heartbeatExchange.install(map, in: $0) }) ?? nil
+        {
+            adopt(level: map.level)
             systemAccess.updatePeers(from: map, excluding: reply.node)
             if identity.incarnation != report.identity?.incarnation { network.update(identity: identity) }
         }
-        return step == .accepted ? rest : .resend
+        return step == .accepted ? responded : .resend
     }
 }

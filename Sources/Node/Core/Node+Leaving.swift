@@ -5,27 +5,27 @@ import Synchronization
 
 /// Graceful shutdown of one node while the cluster keeps serving: see `Shutdown`.
 extension Node {
-    private static let notifyMilliseconds = 1_000
+    private static let stopNoticeMilliseconds = 1_000
     private static let drainMilliseconds: UInt64 = 500
 
     /// Transfers the node's leaderships to other replicas, and ensures that the controller stops directing clients
     /// here. Call it at the start of a shutdown, while the node still serves clients. Usually returns within a fraction
     /// of a second, and within a few seconds at the latest. Returns immediately if there are no other replicas.
     public func leave() async {
-        rest.wakeEarly()
-        await core.leave()
-        await stopNotice.isNotified(within: .milliseconds(Node.notifyMilliseconds))
+        heartbeatTimer.wakeEarly()
+        await core.transferLeadership()
+        await stopNotice.waitUntilNotified(timeout: .milliseconds(Node.stopNoticeMilliseconds))
     }
 
     /// Finishes the operations that peers have forwarded, and ensures that no message is in flight in either direction.
     /// If a link closed with a write's reply in flight, that write's outcome would be unknown.
     func drainPeers() async {
-        await core.finish()
+        await core.drainOperations()
         // Links keep messages in order. The replies to the first request follow everything that the peers sent before
         // they learned that this node accepts no more operations. The replies to the second request show that the peers
         // have received this node's rejections.
         for _ in 0..<2 {
-            guard let connected = await core.report()?.connected, !connected.isEmpty else { return }
+            guard let connected = await core.report()?.connectedPeers, !connected.isEmpty else { return }
             let deadline = Clocks.monotonicMilliseconds() + Node.drainMilliseconds
             await withTaskGroup(of: Void.self) { tasks in
                 for peer in connected {
@@ -44,7 +44,7 @@ extension Node {
 final class StopNoticeLink: ControllerLink {
     private struct State {
         var isNotified = false
-        var waiting: [CheckedContinuation<Void, Never>] = []
+        var waiters: [CheckedContinuation<Void, Never>] = []
     }
 
     private let link: any ControllerLink
@@ -54,18 +54,19 @@ final class StopNoticeLink: ControllerLink {
 
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
         // An unreachable controller does not direct clients here either.
-        defer { if heartbeat.isStopping == true { release() } }
+        defer { if heartbeat.isStopping == true { resumeWaiters() } }
         return try await link.heartbeat(heartbeat)
     }
 
-    func isNotified(within limit: Duration) async {
+    /// Returns once a heartbeat that announces the shutdown has been delivered or has failed, or after the timeout.
+    func waitUntilNotified(timeout limit: Duration) async {
         let timeout = Task {
             do { try await Task.sleep(for: limit) } catch { return }
-            release()
+            resumeWaiters()
         }
         await withCheckedContinuation { continuation in
             let isNotified = state.locked { state in
-                if !state.isNotified { state.waiting.append(continuation) }
+                if !state.isNotified { state.waiters.append(continuation) }
                 return state.isNotified
             }
             if isNotified { continuation.resume() }
@@ -73,12 +74,12 @@ final class StopNoticeLink: ControllerLink {
         timeout.cancel()
     }
 
-    private func release() {
-        let waiting = state.locked { state in
+    private func resumeWaiters() {
+        let waiters = state.locked { state in
             state.isNotified = true
-            defer { state.waiting = [] }
-            return state.waiting
+            defer { state.waiters = [] }
+            return state.waiters
         }
-        for continuation in waiting { continuation.resume() }
+        for continuation in waiters { continuation.resume() }
     }
 }

@@ -5,24 +5,24 @@ import KVPeers
 extension Node {
     /// Returns one health reason for each link that has been missing for longer than a node takes to start.
     func linkReasons(_ report: CoreReport) -> [HealthReason] {
-        let lasting = network.failures.filter(\.isLasting)
-        guard !lasting.isEmpty else { return [] }
-        var reasons = lasting.prefix(Self.maximumListedLinks).map { failure in
+        let lastingFailures = network.failures.filter(\.isLasting)
+        guard !lastingFailures.isEmpty else { return [] }
+        var reasons = lastingFailures.prefix(Self.maximumListedLinks).map { failure in
             switch failure.kind {
             case .unresolved, .unreachable: "no link to \(failure.peer): \(failure.cause)"
             case .noInbound:
                 "\(failure.peer.name) has not connected to this node: allow its traffic to \(settings.peerAddress)"
             }
         }
-        if lasting.count > Self.maximumListedLinks {
-            reasons.append("\(lasting.count - Self.maximumListedLinks) more links are missing")
+        if lastingFailures.count > Self.maximumListedLinks {
+            reasons.append("\(lastingFailures.count - Self.maximumListedLinks) more links are missing")
         }
         let missing = reasons.map { HealthReason("link_down", $0) }
-        return isCutOff(report) ? [HealthReason(Self.isolation)] + missing : missing
+        return isIsolatedFromPeers(report) ? [HealthReason(Self.isolatedCondition)] + missing : missing
     }
 
     private static let maximumListedLinks = 8
-    static let isolation = NodeCondition(
+    static let isolatedCondition = NodeCondition(
         .isolated, "this node cannot reach any peer and is not the leader of any partition")
 
     /// Whether clients should use other nodes, because this node can reach no peer and is not the leader of any
@@ -32,8 +32,8 @@ extension Node {
     /// A link therefore does not count as failed if the peer's name cannot be resolved. A missing inbound link counts
     /// only if the controller reports that the peer has resolved this node's name and still cannot reach it. Otherwise
     /// nodes would wait forever for each other to become ready.
-    func isCutOff(_ report: CoreReport) -> Bool {
-        guard report.connected.isEmpty, report.leading.isEmpty else { return false }
+    func isIsolatedFromPeers(_ report: CoreReport) -> Bool {
+        guard report.connectedPeers.isEmpty, report.ledPartitions.isEmpty else { return false }
         let failures = network.failures
         guard !failures.isEmpty, failures.allSatisfy(\.isLasting) else { return false }
         return failures.contains { failure in
@@ -46,10 +46,10 @@ extension Node {
     }
 
     /// Adds the peers that this node cannot reach to the heartbeat.
-    func noteLinks(in heartbeat: inout Heartbeat) {
-        let missed = network.failures.filter { $0.kind != .noInbound }
-        heartbeat.unreachable = missed.map(\.peer.node)
-        let unnamed = missed.filter { $0.kind == .unresolved }.map(\.peer.node)
-        heartbeat.unnamed = unnamed.isEmpty ? nil : unnamed
+    func addUnreachablePeers(to heartbeat: inout Heartbeat) {
+        let outboundFailures = network.failures.filter { $0.kind != .noInbound }
+        heartbeat.unreachable = outboundFailures.map(\.peer.node)
+        let unresolved = outboundFailures.filter { $0.kind == .unresolved }.map(\.peer.node)
+        heartbeat.unnamed = unresolved.isEmpty ? nil : unresolved
     }
 }

@@ -10,62 +10,66 @@ extension Node {
 
     public func list(_ request: ListRequest) async -> ListReply {
         if request.localOnly {
-            return await core.listLocally(request) ?? .nothing(of: settings.partitions)
+            return await core.listLocally(request) ?? .unavailable(partitionCount: settings.partitions)
         }
         return await listings.run(request) { await listAtLeaders(request) }
     }
 
     private func listAtLeaders(_ request: ListRequest) async -> ListReply {
-        let deadline = Clocks.monotonicMilliseconds() + Self.peerRequestMilliseconds
-        var todo = (0..<settings.partitions).map { PartitionID(UInt16($0)) }
-        var before: [PartitionID] = []
-        var isFull = false
-        var merged = LeaderPageMerge(limit: request.limit, partitions: settings.partitions)
+        let deadline = Clocks.monotonicMilliseconds() + Self.peerRequestTimeoutMilliseconds
+        var remaining = (0..<settings.partitions).map { PartitionID(UInt16($0)) }
+        var previouslyRemaining: [PartitionID] = []
+        var isAnyDiskFull = false
+        var merged = LeaderPageMerge(limit: request.limit, partitionCount: settings.partitions)
         while true {
-            let groups = await groupByLeader(todo)
-            todo = groups.leaderless
+            let groups = await groupByLeader(remaining)
+            remaining = groups.leaderless
             merged.uncommitted = []
-            var refused: [(NodeID, PartitionID)] = []
+            var unavailablePartitions: [(NodeID, PartitionID)] = []
             // Near the deadline, a missing reply does not invalidate the leader, which may simply have had too little
             // time.
-            let isNearDeadline: Bool = Clocks.monotonicMilliseconds() + Self.peerRequestMilliseconds / 2 > deadline
-            for (node, partitions, reply) in await sendRequest(groups.led, request, deadline: deadline) {
+            let isNearDeadline: Bool =
+                Clocks.monotonicMilliseconds() + Self.peerRequestTimeoutMilliseconds / 2 > deadline
+            for (node, partitions, reply) in await requestPages(groups.led, request, deadline: deadline) {
                 guard case .list(let entries, let reach, let unavailable)? = reply else {
                     if !isNearDeadline { core.put(.invalidateLeader(node, partitions)) }
-                    todo += partitions
+                    remaining += partitions
                     continue
                 }
                 merged.add(entries, reach: reach, except: Set(unavailable))
-                refused += unavailable.map { (node, $0) }
-                todo += unavailable
+                unavailablePartitions += unavailable.map { (node, $0) }
+                remaining += unavailable
             }
-            todo.sort()
+            remaining.sort()
             let now = Clocks.monotonicMilliseconds()
-            if todo.isEmpty { return merged.reply(incomplete: []) }
-            isFull = await core.perform { $0.disk.isAnyFull } ?? false
+            if remaining.isEmpty { return merged.reply(incomplete: []) }
+            isAnyDiskFull = await core.perform { $0.disk.isAnyDiskFull } ?? false
             if now >= deadline || Task.isCancelled { break }
-            await invalidateStaleLeaders(refused, deadline: min(deadline, now + Self.slowRetryMilliseconds))
-            if isFull, request.acceptsUncommitted { break }
+            await invalidateStaleLeaders(
+                unavailablePartitions, deadline: min(deadline, now + Self.slowRetryMilliseconds))
+            if isAnyDiskFull, request.acceptsUncommitted { break }
             // Retry soon, because an election or a failed read barrier makes a partition unavailable only briefly. If
             // the same partitions are missing again, they are retried less often, because they have a corrupt record,
             // which further page requests do not repair.
-            let delay = todo == before ? Self.slowRetryMilliseconds : Self.retryMilliseconds
-            before = todo
+            let delay = remaining == previouslyRemaining ? Self.slowRetryMilliseconds : Self.retryMilliseconds
+            previouslyRemaining = remaining
             do { try await Task.sleep(for: .milliseconds(min(delay, deadline - now))) } catch { break }
         }
-        if isFull, request.acceptsUncommitted { merged.add(merged.uncommitted, reach: nil, except: []) }
-        if !isFull, !Task.isCancelled { noteFailure(in: todo, begunAt: deadline - Self.peerRequestMilliseconds) }
-        var reply = merged.reply(incomplete: todo)
-        reply.isBlockedBySpace = isFull
+        if isAnyDiskFull, request.acceptsUncommitted { merged.add(merged.uncommitted, reach: nil, except: []) }
+        if !isAnyDiskFull, !Task.isCancelled {
+            recordListingFailure(in: remaining, begunAt: deadline - Self.peerRequestTimeoutMilliseconds)
+        }
+        var reply = merged.reply(incomplete: remaining)
+        reply.isBlockedBySpace = isAnyDiskFull
         return reply
     }
 
-    private func noteFailure(in partitions: [PartitionID], begunAt: UInt64) {
+    private func recordListingFailure(in partitions: [PartitionID], begunAt: UInt64) {
         core.run { core in
             guard let operations = core?.operations else { return }
             for partition in partitions {
-                operations.outcomes.note(
-                    unlisted: partition, leader: operations.leader(of: partition), begunAt: begunAt)
+                operations.outcomeMonitor.recordListingFailure(
+                    in: partition, leader: operations.leader(of: partition), begunAt: begunAt)
             }
         }
     }
@@ -74,9 +78,9 @@ extension Node {
     /// node is not its leader, one of its records is corrupt, or its writes are stalled. The page does not give the
     /// reason, so this method queries the node. If the node is the leader, it stays cached, because no other node could
     /// list the partition's keys.
-    private func invalidateStaleLeaders(_ refused: [(NodeID, PartitionID)], deadline: UInt64) async {
+    private func invalidateStaleLeaders(_ unavailablePartitions: [(NodeID, PartitionID)], deadline: UInt64) async {
         await withTaskGroup(of: Void.self) { tasks in
-            for (node, partition) in refused {
+            for (node, partition) in unavailablePartitions {
                 tasks.addTask {
                     // Any key will do: the reply shows whether the node is the leader.
                     let peerRequest = PeerRequest.replica(partition, Key(unchecked: [UInt8(ascii: "k")]))
@@ -113,7 +117,7 @@ extension Node {
         return (groups.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }, leaderless)
     }
 
-    private func sendRequest(
+    private func requestPages(
         _ groups: [(NodeID, [PartitionID])], _ request: ListRequest, deadline: UInt64
     ) async -> [(NodeID, [PartitionID], PeerReply?)] {
         await withTaskGroup(of: (NodeID, [PartitionID], PeerReply?).self) { tasks in
@@ -133,23 +137,23 @@ extension Node {
 /// Merges the leaders' pages, each in ascending order, and truncates the result at the limits.
 private struct LeaderPageMerge {
     let limit: Int
-    let partitions: Int
+    let partitionCount: Int
     /// The entries of unavailable partitions, which may be uncommitted. `add` keeps them out of the merged page.
     var uncommitted: [KeyRecord] = []
     private var entries: [KeyRecord] = []
     /// The key up to which all pages are complete; `nil` if no page ended early.
-    private var reach: Key?
+    private var completeUpTo: Key?
 
-    init(limit: Int, partitions: Int) {
+    init(limit: Int, partitionCount: Int) {
         self.limit = limit
-        self.partitions = partitions
+        self.partitionCount = partitionCount
     }
 
     mutating func add(_ page: [KeyRecord], reach end: Key?, except unavailable: Set<PartitionID>) {
-        if let end { reach = min(reach ?? end, end) }
+        if let end { completeUpTo = min(completeUpTo ?? end, end) }
         guard !unavailable.isEmpty else { return entries += page }
         for entry in page {
-            if unavailable.contains(entry.key.partition(of: partitions)) {
+            if unavailable.contains(entry.key.partition(of: partitionCount)) {
                 uncommitted.append(entry)
             } else {
                 entries.append(entry)
@@ -159,11 +163,11 @@ private struct LeaderPageMerge {
 
     func reply(incomplete: [PartitionID]) -> ListReply {
         var sorted = entries.sorted { $0.key < $1.key }
-        var end = reach
-        if let reach { sorted = Array(sorted.prefix { $0.key <= reach }) }
-        let fitting = PageBounds.fitting(sorted.prefix(limit).lazy.map { $0.record.value?.count ?? 0 })
-        if fitting < sorted.count {
-            sorted = Array(sorted.prefix(fitting))
+        var end = completeUpTo
+        if let completeUpTo { sorted = Array(sorted.prefix { $0.key <= completeUpTo }) }
+        let fittingCount = PageLimits.fittingCount(sorted.prefix(limit).lazy.map { $0.record.value?.count ?? 0 })
+        if fittingCount < sorted.count {
+            sorted = Array(sorted.prefix(fittingCount))
             end = sorted.last?.key
         }
         return ListReply(

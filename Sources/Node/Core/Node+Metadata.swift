@@ -10,15 +10,18 @@ extension Node {
 
     package static func metadataNames(in backend: any StorageBackend, partitions: Int) throws(StorageError) -> [String]
     {
-        var names = [ClusterState.identityName, ClusterState.fenceName, NodeStorage.headName]
+        var names = [ClusterState.identityMetadataKey, ClusterState.fenceMetadataKey, NodeStorage.mapHeaderKey]
         for set in 0...1 {
             var part = 0
-            while try backend.metadata(.node, NodeStorage.name(set, part)) != nil {
-                names.append(NodeStorage.name(set, part))
+            while try backend.metadata(.node, NodeStorage.partKey(set, part)) != nil {
+                names.append(NodeStorage.partKey(set, part))
                 part += 1
             }
         }
-        names += [RollbackGuard.historyName, PeerMarks.name, ClusterState.leftBehindName, ClusterState.serviceName]
+        names += [
+            RollbackGuard.historyName, PeerMarks.metadataName, ClusterState.leftBehindMetadataKey,
+            ClusterState.lastServedMetadataKey,
+        ]
         names += (0..<partitions).map { PartitionStore.quarantineName(of: PartitionID(UInt16($0))) }
         return names + (try SystemImage.metadataNames(in: backend))
     }

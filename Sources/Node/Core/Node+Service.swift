@@ -10,13 +10,13 @@ extension Node: NodeService {
     public var maximumValueLength: Int { settings.maximumValueLength }
     public var hasOnePartition: Bool { settings.partitions == 1 }
 
-    static let peerRequestMilliseconds: UInt64 = 2_000
+    static let peerRequestTimeoutMilliseconds: UInt64 = 2_000
 
     public func submit(
         _ operation: Operation, timeoutMilliseconds: Int, completion: @escaping @Sendable (OperationResult) -> Void
     ) {
         guard let key = operation.key else {
-            return completion(OperationResult(outcome: .refused(.failed), leader: nil))
+            return completion(OperationResult(outcome: .rejected(.failed), leader: nil))
         }
         let deadline = Clocks.monotonicMilliseconds() + UInt64(max(1, timeoutMilliseconds))
         core.submit(key.partition(of: settings.partitions), operation, deadline: deadline, completion: completion)
@@ -29,7 +29,7 @@ extension Node: NodeService {
         let deadline: UInt64 = Clocks.monotonicMilliseconds() + UInt64(max(1, timeoutMilliseconds))
         core.run { core in
             if let core { return core.operations.begin(operations, deadline: deadline, completion: completion) }
-            for (id, _) in operations { completion(id, OperationResult(outcome: .refused(.failed), leader: nil)) }
+            for (id, _) in operations { completion(id, OperationResult(outcome: .rejected(.failed), leader: nil)) }
         }
     }
 
@@ -42,7 +42,7 @@ extension Node: NodeService {
         let report = await core.report()
         let membership = report?.map?.partitions[Int(partition.rawValue)] ?? .none
         let leader = report?.leaders[Int(partition.rawValue)]
-        let deadline = Clocks.monotonicMilliseconds() + Self.peerRequestMilliseconds
+        let deadline = Clocks.monotonicMilliseconds() + Self.peerRequestTimeoutMilliseconds
         let replicas = await withTaskGroup(of: (Int, ReplicasReply.Replica).self) { tasks in
             for (index, node) in membership.everyone.enumerated() {
                 let name = report?.map?.node(node)?.name ?? "node \(node)"
@@ -55,15 +55,15 @@ extension Node: NodeService {
         }
         let leaderName = leader.flatMap { report?.map?.node($0)?.name }
         return ReplicasReply(
-            partition: partition, leader: Self.leader(replicas, presumed: leaderName), replicas: replicas)
+            partition: partition, leader: Self.leaderName(replicas, presumed: leaderName), replicas: replicas)
     }
 
     /// The name of the replica that reports being the leader. If there is none, returns the presumed leader, unless
     /// that node has just reported that it is not the leader.
-    static func leader(_ replicas: [ReplicasReply.Replica], presumed: String?) -> String? {
+    static func leaderName(_ replicas: [ReplicasReply.Replica], presumed: String?) -> String? {
         if let leader = replicas.first(where: \.isLeader) { return leader.node }
-        let denies = replicas.contains { $0.node == presumed && $0.state != .unreachable }
-        return denies ? nil : presumed
+        let deniesLeadership = replicas.contains { $0.node == presumed && $0.state != .unreachable }
+        return deniesLeadership ? nil : presumed
     }
 
     private static func replica(_ name: String, _ reply: PeerReply?) -> ReplicasReply.Replica {

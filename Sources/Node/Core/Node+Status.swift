@@ -9,27 +9,29 @@ extension Node {
     }
 
     private func status(from report: CoreReport) -> NodeStatus {
-        let reasons = reasons(report)
+        let reasons = healthReasons(report)
         let peers = (report.map?.nodes.count ?? 1) - 1
         let backend = report.statistics?.backend
         let label = settings.backendLabel
-        let isIsolated = isCutOff(report)
+        let isIsolated = isIsolatedFromPeers(report)
         var status = NodeStatus(
             name: settings.name, id: report.identity.flatMap { $0.node == NodeID(0) ? nil : $0.node },
             clusterName: settings.clusterName, mapEpoch: report.map?.epoch ?? 0, backend: label.type,
-            isReady: report.failure == nil && report.map != nil && !isRejectedByCluster(report) && !report.isLeaving
+            isReady: report.failure == nil && report.map != nil && !isRejectedByCluster(report)
+                && !report.isShuttingDown
                 && !isIsolated && report.storageHealth.isReady,
             reasons: reasons.map(\.message),
-            replicas: report.replicas, leading: report.leading.count, leaderless: report.leaderless,
-            connectedPeers: report.connected.count, peers: max(0, peers), keys: backend?.keys ?? 0,
+            replicas: report.replicaCount, leading: report.ledPartitions.count,
+            leaderless: report.leaderlessReplicaCount,
+            connectedPeers: report.connectedPeers.count, peers: max(0, peers), keys: backend?.keys ?? 0,
             bytesOnDisk: backend?.bytesOnDisk ?? 0, bytesFree: backend?.bytesFree ?? 0,
-            overlayBytes: report.overlayBytes, journalDurable: report.durable, counters: counters(report),
+            overlayBytes: report.overlayBytes, journalDurable: report.durablePosition, counters: counters(report),
             backendMetrics: (backend?.details ?? []).map {
                 NodeStatus.Counter(
                     name: $0.name, help: "Statistic of the \(label.name) backend.", value: $0.value)
             }, gauges: gauges(report))
         status.reasonCodes = reasons.map(\.code)
-        status.conditions = report.storageHealth.conditions + (isIsolated ? [Self.isolation] : [])
+        status.conditions = report.storageHealth.conditions + (isIsolated ? [Self.isolatedCondition] : [])
         status.stallMilliseconds = report.storageHealth.longestStallMilliseconds
         status.clusterID = report.map?.cluster
         (status.backendName, status.histograms) = (label.name, histograms(report.latency))
@@ -38,21 +40,25 @@ extension Node {
     }
 
     /// Returns the node's health problems, with causes before their effects.
-    private func reasons(_ report: CoreReport) -> [HealthReason] {
+    private func healthReasons(_ report: CoreReport) -> [HealthReason] {
         var reasons = report.storageReasons
         func add(_ code: String, _ message: String) { reasons.append(HealthReason(code, message)) }
         func partitions(_ count: some BinaryInteger) -> String { count == 1 ? "1 partition" : "\(count) partitions" }
-        if let distrustReason = session.distrustReason { add("controller_ignored", distrustReason) }
-        if report.fence > report.map?.epoch ?? 0 {
+        if let distrustReason = controllerSession.distrustReason { add("controller_ignored", distrustReason) }
+        if report.recoveryFence > report.map?.epoch ?? 0 {
             add("recovery_unfinished", "a cluster recovery was started but not finished; run `kv recover` again")
         }
-        if report.isLeaving { add("stopping", "the node is stopping and transferring leadership") }
-        if let refusal = report.refusal { add("node_rejected", "the controller rejected this node: \(refusal)") }
-        if report.isRolledBack, report.refusal == nil { add("node_rejected", ClusterState.rollbackReason) }
+        if report.isShuttingDown { add("stopping", "the node is stopping and transferring leadership") }
+        if let rejection = report.rejectionReason {
+            add("node_rejected", "the controller rejected this node: \(rejection)")
+        }
+        if report.isRolledBack, report.rejectionReason == nil { add("node_rejected", ClusterState.rollbackReason) }
         if report.leftBehind != nil { add("left_behind", ClusterState.leftBehindReason) }
         if report.map == nil { add("no_map", "no cluster map yet: waiting for the controller") }
         reasons += linkReasons(report)
-        if report.leaderless > 0 { add("no_leader", "no known leader for \(partitions(report.leaderless))") }
+        if report.leaderlessReplicaCount > 0 {
+            add("no_leader", "no known leader for \(partitions(report.leaderlessReplicaCount))")
+        }
         if let pass = report.lastScrub, pass.unreadable > 0 {
             add("scrub_unreadable", "the scrub could not read \(partitions(pass.unreadable)) completely")
         }
@@ -62,7 +68,8 @@ extension Node {
     /// Whether neither the controller nor the peers accept this node, so that it can serve nothing.
     private func isRejectedByCluster(_ report: CoreReport) -> Bool {
         report.leftBehind != nil
-            || session.distrustReason != nil && report.replicas > 0 && report.leaderless == report.replicas
+            || controllerSession.distrustReason != nil && report.replicaCount > 0
+                && report.leaderlessReplicaCount == report.replicaCount
     }
 
     private var stoppedStatus: NodeStatus {
@@ -92,13 +99,13 @@ extension Node {
         return [
             NodeStatus.Counter(
                 name: "damaged_waiting", help: "Corrupt records awaiting repair from another replica.",
-                value: UInt64(report.corrupt)),
+                value: UInt64(report.corruptRecordCount)),
             NodeStatus.Counter(
                 name: "quarantined_partitions", help: "Corrupt replicas on this node that have not been rebuilt.",
                 value: UInt64(report.storageHealth.corruption.quarantined.count)),
             NodeStatus.Counter(
                 name: "backup_scans", help: "Backup scans in progress in the partitions that this node leads.",
-                value: UInt64(report.backupScans)),
+                value: UInt64(report.backupScanCount)),
             NodeStatus.Counter(
                 name: "scrub_partitions_done", help: "Partitions completed in the current scrub pass.",
                 value: UInt64(scrub.partitionsDone)),
@@ -123,24 +130,25 @@ extension Node {
             counter("reads", "Reads started on this node.", core.reads),
             counter("writes", "Writes started on this node.", core.writes),
             counter("forwarded", "Operations forwarded to another node.", core.forwarded),
-            counter("refused", "Operations rejected without being applied.", core.refused),
-            counter("unknown", "Writes whose outcome is unknown.", core.unknown),
-            counter("machine_messages", "Replication messages received.", core.machineMessages),
+            counter("refused", "Operations rejected without being applied.", core.rejected),
+            counter("unknown", "Writes whose outcome is unknown.", core.unknownOutcomes),
+            counter("machine_messages", "Replication messages received.", core.replicationMessages),
             counter(
                 "dropped_while_full", "Replication messages dropped because the disk was full or too slow.",
                 core.droppedWhileFull),
             counter(
                 "misplaced_messages", "Peer messages dropped because their keys belong to another partition.",
                 core.misplacedMessages),
-            counter("damaged_records", "Records that failed verification and were replaced.", report.replacedCorrupt),
+            counter(
+                "damaged_records", "Records that failed verification and were replaced.", report.repairedRecordCount),
             counter("quarantines", "Times a replica on this node was quarantined as corrupt.", corruption.quarantines),
             counter("verification_mismatches", "Verified reads in which replicas disagreed.", corruption.mismatches),
             counter("scrub_records", "Records that the scrub has read and verified.", scrub.records),
             counter("scrub_bytes", "Bytes of keys and values that the scrub has read.", scrub.bytes),
-            counter("scrub_damaged", "Corrupt records found by the scrub or a listing.", core.scrubCorrupt),
+            counter("scrub_damaged", "Corrupt records found by the scrub or a listing.", core.scrubCorruptRecords),
             counter(
                 "scrub_inconsistent", "Partitions whose records differed from their digest.",
-                core.scrubInconsistent),
+                core.scrubInconsistentPartitions),
             counter("scrub_unreadable", "Partitions that the scrub could not read completely.", scrub.unreadable),
             counter("scrub_passes", "Passes of the scrub over the whole backend.", scrub.passes),
             counter("engine_turns", "Iterations of the node's event loop.", core.turns),

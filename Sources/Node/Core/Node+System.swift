@@ -6,19 +6,19 @@ import Synchronization
 
 extension Node {
     /// This node's replica of the system partition, for the embedded controller.
-    package var system: any SystemPartition { systemAccess }
+    package var systemPartition: any SystemPartition { systemAccess }
 
     /// A closure that requests a transfer of the system partition's leadership, which moves the embedded controller.
     /// The closure does not retain the node, to avoid a cycle: the node owns the controller through its
     /// `ControllerLink`.
-    package var controllerTransfer: @Sendable (NodeID) -> Void {
+    package var transferControllerLeadership: @Sendable (NodeID) -> Void {
         let access = systemAccess
         return { access.transferLeadership(to: $0) }
     }
 }
 
 /// Connects the controller's thread with the node's event loop and peer links.
-final class SystemAccess: SystemPartition {
+final class SystemPartitionAccess: SystemPartition {
     private final class Waiter: Sendable {
         let response = Mutex(SystemResponse.unknown)
         let done = DispatchSemaphore(value: 0)
@@ -30,23 +30,23 @@ final class SystemAccess: SystemPartition {
     }
 
     private let core: CoreLoop
-    private let board: SystemStatusBoard
+    private let statusBoard: SystemStatusBoard
     private let network: any PeerTransport
     private let addresses = Mutex(PeerAddressBook())
 
-    init(core: CoreLoop, board: SystemStatusBoard, network: any PeerTransport) {
+    init(core: CoreLoop, statusBoard: SystemStatusBoard, network: any PeerTransport) {
         self.core = core
-        self.board = board
+        self.statusBoard = statusBoard
         self.network = network
     }
 
-    var status: SystemStatus { board.status }
+    var status: SystemStatus { statusBoard.status }
 
     func run(_ request: SystemRequest) -> SystemResponse {
         let waiter = Waiter()
         let command = CoreCommand.perform { core in
             guard let core else { return waiter.finish(.rejected) }
-            core.system.submit(request, completion: waiter.finish)
+            core.systemReplica.submit(request, completion: waiter.finish)
         }
         guard core.put(command) else { return .rejected }
         // This wait has its own timeout, because a blocked event loop cannot enforce the request's timeout.
@@ -55,11 +55,11 @@ final class SystemAccess: SystemPartition {
     }
 
     func transferLeadership(to node: NodeID) {
-        _ = core.put(.perform { $0?.system.transferLeadership(to: node) })
+        _ = core.put(.perform { $0?.systemReplica.transferLeadership(to: node) })
     }
 
     func recordPeerAddress(_ heartbeat: Heartbeat) {
-        addresses.locked { if $0.note(heartbeat) { dial($0) } }
+        addresses.locked { if $0.recordAddress(heartbeat) { dial($0) } }
     }
 
     func recordDrop(of node: NodeID, by witness: NodeID) {

@@ -6,23 +6,24 @@ import KVPeers
 extension Node {
     private static let retryMilliseconds = 50
     /// Queued changes are combined into reports of about this size.
-    private static let reportBytes: Int = 256 << 10
+    private static let targetReportBytes: Int = 256 << 10
     /// How long to search for the checkpoint that an event ID refers to, while some nodes do not respond.
-    private static let lookupMilliseconds: UInt64 = 1_500
+    private static let checkpointLookupMilliseconds: UInt64 = 1_500
 
     public func watch(_ request: WatchRequest, tell: (WatchReport) async throws -> Void) async throws {
         guard let cluster = await core.perform({ $0.cluster.identity.cluster }) else {
             throw StorageError(.closed, "this node has not joined a cluster yet, or is stopping")
         }
-        let scope = WatchScope(prefix: request.prefix, isKey: request.key != nil, values: request.values)
+        let scope = WatchScope(prefix: request.prefix, isExactKey: request.key != nil, includesValues: request.values)
         var position = WatchCursor(cluster: cluster, partitions: settings.partitions)
-        if let short = request.after, short.cluster == cluster, short.versions.count == settings.partitions,
-            let after = await complete(short)
+        if let resumeCursor = request.after, resumeCursor.cluster == cluster,
+            resumeCursor.versions.count == settings.partitions,
+            let after = await expandCursor(resumeCursor)
         {
-            let followed: Range<Int> = scope.partitions(of: settings.partitions)
-            position.versions[followed] = after.versions[followed]
+            let watchedPartitions: Range<Int> = scope.partitions(of: settings.partitions)
+            position.versions[watchedPartitions] = after.versions[watchedPartitions]
         }
-        let id: Int = watchInbox.join(scope, from: position, shortcut: request.shortcut)
+        let id: Int = watchInbox.join(scope, from: position, fastPath: request.shortcut)
         defer { watchInbox.leave(id) }
         try await withTaskCancellationHandler {
             while let delivery = await watchInbox.next(for: id) { try await Self.report(delivery, to: tell) }
@@ -39,7 +40,7 @@ extension Node {
         var finalReport: WatchReport = delivery.finalReport
         var bytes: Int = 0
         for batch in delivery.batches {
-            if bytes >= reportBytes {
+            if bytes >= targetReportBytes {
                 var part = WatchReport(changes: Swift.exchange(&finalReport.changes, with: []), cursor: delivery.start)
                 part.isBehind = true
                 try await tell(part)
@@ -53,16 +54,16 @@ extension Node {
 
     public func save(checkpoint: WatchCursor, as id: UInt64) {
         let bytes = checkpoint.bytes
-        core.put(.perform { $0?.requests.share(bytes, as: id) })
+        core.put(.perform { $0?.peerRequests.saveCheckpoint(bytes, as: id) })
     }
 
     /// Returns the full cursor for a cursor that may refer to a checkpoint (a saved cursor), by fetching the checkpoint
     /// from this node or a peer. Returns `nil` if no node has the checkpoint, which resets the watch.
-    private func complete(_ cursor: WatchCursor) async -> WatchCursor? {
+    private func expandCursor(_ cursor: WatchCursor) async -> WatchCursor? {
         guard let id = cursor.checkpoint else { return cursor }
         guard level >= ClusterLevel.watchContinuity, let report = await core.report(), let me = report.identity?.node
         else { return nil }
-        let deadline = Clocks.monotonicMilliseconds() + Self.lookupMilliseconds
+        let deadline = Clocks.monotonicMilliseconds() + Self.checkpointLookupMilliseconds
         let find = { @Sendable [core] (node: NodeID) async -> WatchCursor? in
             // A node that has just started may not have its links yet.
             repeat {
@@ -74,11 +75,11 @@ extension Node {
             } while Clocks.monotonicMilliseconds() < deadline
             return nil
         }
-        if let full = await find(me) { return full }
+        if let fullCursor = await find(me) { return fullCursor }
         return await withTaskGroup(of: WatchCursor?.self) { tasks -> WatchCursor? in
             defer { tasks.cancelAll() }
             for peer in report.map?.nodes ?? [] where peer.id != me { tasks.addTask { await find(peer.id) } }
-            for await case let full? in tasks { return full }
+            for await case let fullCursor? in tasks { return fullCursor }
             return nil
         }
     }

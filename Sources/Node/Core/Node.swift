@@ -19,17 +19,17 @@ public final class Node: Sendable {
     let controller: any ControllerLink
     let stopNotice: StopNoticeLink
     let logger: Logger
-    let rest = HeartbeatTimer()
+    let heartbeatTimer = HeartbeatTimer()
     let watchdog = CoreWatchdog()
     let listings = SharedListings()
     let watchInbox: WatchInbox
-    let session: ControllerSession
-    let exchange: HeartbeatExchange
-    let disk: DiskSize
+    let controllerSession: ControllerSession
+    let heartbeatExchange: HeartbeatExchange
+    let diskSize: DiskSize
     /// When the node was created, in monotonic milliseconds.
     let createdAt: UInt64 = Clocks.monotonicMilliseconds()
     let latencyWindow = Mutex(LatencyWindow())
-    let systemAccess: SystemAccess
+    let systemAccess: SystemPartitionAccess
     /// The cluster version (see `ClusterLevel`) in the newest cluster map.
     let knownLevel = Atomic(ClusterLevel.oldest)
 
@@ -51,7 +51,7 @@ public final class Node: Sendable {
         let storage = try NodeStorage(
             directory: directory, backend: backend, partitions: settings.partitions, settings: storageSettings,
             notify: { core.put(.storage($0)) })
-        let found = storage.durable
+        let positionAtStart = storage.durable
         let stored: ClusterState.Stored
         do {
             stored = try storage.boot(settings, newIncarnation: UInt64.random(in: 1...UInt64.max))
@@ -67,37 +67,40 @@ public final class Node: Sendable {
         self.network = network
         self.core = core
         watchInbox = WatchInbox { core.run { _ in } }
-        session = ControllerSession(directory: directory, found: found)
-        exchange = HeartbeatExchange(settings: settings, session: session, clock: .system, logger: logger)
-        disk = DiskSize(of: directory.path)
+        controllerSession = ControllerSession(directory: directory, positionAtStart: positionAtStart)
+        heartbeatExchange = HeartbeatExchange(
+            settings: settings, session: controllerSession, clock: .system, logger: logger)
+        diskSize = DiskSize(of: directory.path)
         let board = SystemStatusBoard(map: stored.map, clock: .system)
-        systemAccess = SystemAccess(core: core, board: board, network: network)
+        systemAccess = SystemPartitionAccess(core: core, statusBoard: board, network: network)
         if let map = stored.map {
-            take(level: map.level)
+            adopt(level: map.level)
             systemAccess.updatePeers(from: map, excluding: stored.identity.node)
         }
-        core.start { [rest, watchInbox] in
+        core.start { [heartbeatTimer, watchInbox] in
             NodeCore(
                 settings: settings, storage: storage, stored: stored, links: network,
                 logger: logger, diskProbe: DiskProbe(directory: "\(directory.path)/.kv", logger: logger),
-                board: board, mailbox: core.run, watchInbox: watchInbox, onMoveProgress: { rest.wakeEarly() })
+                board: board, mailbox: core.run, watchInbox: watchInbox,
+                requestHeartbeat: { heartbeatTimer.wakeEarly() })
         }
     }
 
-    func take(level: Int) {
+    /// Records the cluster version of a new map, and passes it to the peer links.
+    func adopt(level: Int) {
         knownLevel.store(level, ordering: .relaxed)
         network.update(level: level)
     }
 
     /// Serves until the surrounding task is cancelled, then stops cleanly: other replicas take over the node's
-    /// leaderships, its operations finish, and only then do its links close. `leave` performs the first step while
-    /// clients are still served.
+    /// leaderships, its operations finish, and only then do its links close. `transferLeadership` performs the first
+    /// step while clients are still served.
     /// - Throws: if the peer port cannot be bound, or the clean stop fails (acknowledged writes are then in the
     ///   journal); `NodeReplaced` if the node must restart as a new member.
     public func run() async throws {
         // The boot counter reveals a rolled-back data directory, so it must be durable before the controller or any
         // peer sees this boot.
-        guard await core.durable() else {
+        guard await core.waitUntilDurable() else {
             let error = await core.stop()
             if Task.isCancelled {
                 if let error { throw error }
@@ -113,8 +116,8 @@ public final class Node: Sendable {
             _ = await core.stop()
             throw error
         }
-        await heartbeats()
-        await core.leave()
+        await runHeartbeatLoop()
+        await core.transferLeadership()
         await drainPeers()
         await network.shutdown()
         try await stopIfReplaced()

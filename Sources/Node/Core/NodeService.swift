@@ -99,6 +99,7 @@ public struct OperationResult: Hashable, Sendable {
     }
 }
 
+/// A request for one page of keys.
 public struct ListRequest: Hashable, Sendable {
     /// Lists only keys that start with these bytes; empty means all keys.
     public var prefix: [UInt8]
@@ -122,6 +123,7 @@ public struct ListRequest: Hashable, Sendable {
     }
 }
 
+/// A request to watch a key or a key prefix.
 public struct WatchRequest: Hashable, Sendable {
     /// Reports only keys that start with these bytes; empty means all keys.
     public var prefix: [UInt8]
@@ -132,7 +134,7 @@ public struct WatchRequest: Hashable, Sendable {
     public private(set) var key: Key?
     /// A fast path that sends small reports directly from the connection's event loop, instead of passing them to the
     /// callback of `NodeService.watch`.
-    package var shortcut: WatchShortcut?
+    package var shortcut: WatchFastPath?
 
     public init(key: Key, values: Bool, after: WatchCursor?) {
         self.init(prefix: key.bytes, values: values, after: after)
@@ -169,7 +171,7 @@ public struct WatchReport: Sendable {
     /// Whether the watch is still catching up, or cannot follow one of its partitions.
     package var isBehind: Bool = false
     /// The cached event IDs, if other watchers have the same cursor.
-    var ids: SharedWatchIDs?
+    var sharedEventIDs: SharedWatchIDs?
 
     public init(changes: [ChosenChange] = [], isReset: Bool = false, cursor: WatchCursor) {
         self.changes = changes
@@ -189,6 +191,7 @@ public struct WatchReport: Sendable {
     }
 }
 
+/// One page of a key listing.
 public struct ListReply: Hashable, Sendable {
     public struct Entry: Hashable, Sendable {
         public var key: Key
@@ -218,17 +221,19 @@ public struct ListReply: Hashable, Sendable {
     }
 
     /// The reply of a node that cannot list any partition.
-    static func nothing(of partitions: Int) -> ListReply {
+    static func unavailable(partitionCount partitions: Int) -> ListReply {
         ListReply(entries: [], reach: nil, incomplete: (0..<partitions).map { PartitionID(UInt16($0)) })
     }
 }
 
+/// The record of one key on each replica of its partition.
 public struct ReplicasReply: Hashable, Sendable {
     public struct Replica: Hashable, Sendable {
         public enum State: String, Hashable, Sendable {
             case ok
             /// Nothing is stored for the key.
             case missing
+            /// The record is corrupt.
             case damaged
             case unreachable
         }
@@ -272,9 +277,11 @@ public struct NodeStatus: Hashable, Sendable {
     public var isReady: Bool
     /// Human-readable descriptions of problems; empty if the node is healthy.
     public var reasons: [String]
+    /// The stable code of each element of `reasons`, in the same order.
     public var reasonCodes: [String] = []
     /// The number of partitions that have a replica on this node.
     public var replicas: Int
+    /// The number of partitions that this node leads.
     public var leading: Int
     /// The number of partitions without a leader known to this node.
     public var leaderless: Int
@@ -283,7 +290,9 @@ public struct NodeStatus: Hashable, Sendable {
     public var keys: UInt64
     public var bytesOnDisk: UInt64
     public var bytesFree: UInt64
+    /// The size of the write buffer: the writes that have not been flushed to the backend.
     public var overlayBytes: Int
+    /// The position up to which the journal is durable.
     public var journalDurable: UInt64
     /// Counters since the start of the process. Their names consist of `a-z0-9_` and have no prefix.
     public var counters: [Counter]

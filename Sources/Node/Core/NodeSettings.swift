@@ -14,6 +14,7 @@ public struct NodeSettings: Sendable {
     package var controlAddress: String?
     /// A checksum of the settings, which heartbeats carry: see `Heartbeat.settingsChecksum`.
     package var settingsChecksum: UInt32?
+    /// How the node was started, so that the advice for a node that is down can show the commands to run.
     package var launch: NodeLaunch?
     public var zone: String
     /// Whether the other nodes of the zone run on the same machine.
@@ -30,12 +31,13 @@ public struct NodeSettings: Sendable {
     /// The maximum number of client operations that are queued or running. Further ones are rejected as overloaded.
     public var maximumOperations: Int
     public var version: String
+    /// The settings of the partitions' replication state machines.
     public var machine: MachineSettings
     /// Whether this node, as the leader, has a second replica confirm the versions that an operation's outcome depends
     /// on.
     public var verifiesReads = true
     /// The memory for the queues of all backup scans, in bytes.
-    package var backupBytes = 512 << 20
+    package var maximumBackupQueueBytes = 512 << 20
     /// Creates the application, such as a Redis database, that runs on a partition while this node is its leader.
     package var makeApplication: (@Sendable (any ApplicationHost) -> any PartitionApplication)?
 

@@ -15,9 +15,9 @@ struct BackupEndpoints {
     /// `GET /backup` returns the number of partitions, the cluster level, and whether backups and raising versions are
     /// possible.
     func describe(_ request: RequestContext) async throws -> Response {
-        try request.allow(.get, .head)
+        try request.requireMethod(.get, .head)
         _ = try parameters(of: request, known: [])
-        let map = try await service.backups.map()
+        let map = try await service.backups.clusterMap()
         return try JSON.response(
             BackupSupport(
                 partitions: map.partitions.count,
@@ -27,13 +27,14 @@ struct BackupEndpoints {
 
     /// `GET /backup/page` returns the next page of a partition's point-in-time scan.
     func page(_ request: RequestContext) async throws -> Response {
-        try request.allow(.get, .head)
+        try request.requireMethod(.get, .head)
         let query = try parameters(of: request, known: ["partition", "id", "prefix", "cursor"])
-        let wanted = BackupRequest(
-            id: UInt64(try query.required("id", in: 0...Int.max)), prefix: query.bytes("prefix") ?? [],
-            cursor: try query.text("cursor").map(Self.cursor))
+        let backupRequest = BackupRequest(
+            id: UInt64(try query.requiredInteger("id", in: 0...Int.max)), prefix: query.bytes("prefix") ?? [],
+            cursor: try query.text("cursor").map(Self.parseCursor))
         let reply = try await service.backups.page(
-            of: try query.required("partition", in: 0...Slot.count - 1), wanted, as: request.grant, lease: request.lease
+            of: try query.requiredInteger("partition", in: 0...Slot.count - 1), backupRequest, as: request.grant,
+            lease: request.lease
         )
         let state: BackupPage.State =
             switch reply.state {
@@ -52,11 +53,11 @@ struct BackupEndpoints {
 
     /// `POST /restore/floor` sets a lower bound for a partition's future versions.
     func raiseVersions(_ request: RequestContext) async throws -> Response {
-        try request.allow(.post)
+        try request.requireMethod(.post)
         let query = try parameters(of: request, known: ["partition", "counter", "prefix", "partitions"])
-        let counter = try query.required("counter", in: BackupService.floors)
+        let counter = try query.requiredInteger("counter", in: BackupService.versionFloorRange)
         try await service.backups.raiseVersions(
-            in: try query.required("partition", in: 0...Slot.count - 1), to: counter, as: request.grant)
+            in: try query.requiredInteger("partition", in: 0...Slot.count - 1), to: counter, as: request.grant)
         return try JSON.response(["counter": counter])
     }
 
@@ -64,11 +65,11 @@ struct BackupEndpoints {
     /// takes many requests to several nodes, so only the client knows its outcome. This handler only validates the
     /// report, which `AuditedRequest` then records.
     func report(_ request: RequestContext) async throws -> Response {
-        try request.allow(.post)
-        let counts: [String] = ["keys", "bytes", "written", "present", "deleted", "skipped", "rejected"]
+        try request.requireMethod(.post)
+        let countParameters: [String] = ["keys", "bytes", "written", "present", "deleted", "skipped", "rejected"]
         let query: QueryParameters = try parameters(
-            of: request, known: ["action", "outcome", "mode", "prefix", "partitions"] + counts)
-        for name in counts { _ = try query.integer(name, in: 0...Int.max) }
+            of: request, known: ["action", "outcome", "mode", "prefix", "partitions"] + countParameters)
+        for name in countParameters { _ = try query.integer(name, in: 0...Int.max) }
         func choice(_ name: String, _ choices: [String]) throws -> String {
             if let given = try query.text(name), choices.contains(given) { return given }
             throw Problem.badRequest("bad_parameter", "\(name) must be one of \(choices.joined(separator: ", "))")
@@ -85,7 +86,7 @@ struct BackupEndpoints {
     }
 
     private func parameters(of request: RequestContext, known: [String]) throws -> QueryParameters {
-        let query = try QueryParameters(request.query, known: known + ["node"])
+        let query = try QueryParameters(request.query, allowed: known + ["node"])
         try query.checkNode(service)
         // An audit record lists `partitions` before the key prefix. The parameter's characters and length are
         // restricted, so that it cannot forge the prefix or push it out of the record.
@@ -97,7 +98,7 @@ struct BackupEndpoints {
         return query
     }
 
-    private static func cursor(_ text: String) throws -> BackupCursor {
+    private static func parseCursor(_ text: String) throws -> BackupCursor {
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
         guard parts.count == 2, let scan = Version(parts[0]), let offset = UInt64(parts[1]) else {
             throw Problem.badRequest("bad_cursor", "the cursor is invalid; use the cursor from the previous page")
@@ -107,7 +108,7 @@ struct BackupEndpoints {
 }
 
 extension QueryParameters {
-    fileprivate func required(_ name: String, in range: ClosedRange<Int>) throws(Problem) -> Int {
+    fileprivate func requiredInteger(_ name: String, in range: ClosedRange<Int>) throws(Problem) -> Int {
         if let value = try integer(name, in: range) { return value }
         throw .badRequest("missing_parameter", "the parameter \"\(name)\" is required")
     }

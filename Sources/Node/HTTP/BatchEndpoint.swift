@@ -16,35 +16,39 @@ internal import NIOCore
 /// operations.
 struct BatchEndpoint: FastPath {
     let service: KeyService
-    let bounds: BodyBounds
+    let bodyLimits: BodyLimits
 
     let maximumBodyLength: Int = 64 << 10
 
     func respond(_ request: RequestContext) async throws -> Response {
-        try request.allow(.post)
+        try request.requireMethod(.post)
         let options: Options = try Options(request.query, service)
-        let body: ByteBuffer = try await request.body.collect(upTo: bounds.json)
+        let body: ByteBuffer = try await request.body.collect(upTo: bodyLimits.maximumJSONBytes)
         return try await withCheckedContinuation { continuation in
             let (grant, lease, loop) = (request.grant, request.lease, request.loop)
-            LargeWork.start(bytes: body.readableBytes) {
+            WorkOffloading.start(bytes: body.readableBytes) {
                 run(options, body, grant, lease, on: loop) { continuation.resume(returning: $0) }
             }
         }.get().response
     }
 
-    func handles(_ head: RequestHead) -> Bool { head.method == .post && head.contentLength <= bounds.json }
+    func handles(_ head: RequestHead) -> Bool {
+        head.method == .post && head.contentLength <= bodyLimits.maximumJSONBytes
+    }
 
     func respond(
         _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
-        completion: @escaping @Sendable (Document) -> Void
+        completion: @escaping @Sendable (PreparedResponse) -> Void
     ) {
-        let finish: @Sendable (Result<Document, Problem>) -> Void = { [name = service.name] result in
-            var document: Document
-            do throws(Problem) { document = try result.get() } catch { document = error.document(requestID: requestID) }
-            document.server = name
+        let finish: @Sendable (Result<PreparedResponse, Problem>) -> Void = { [name = service.name] result in
+            var document: PreparedResponse
+            do throws(Problem) { document = try result.get() } catch {
+                document = error.preparedResponse(requestID: requestID)
+            }
+            document.servedBy = name
             completion(document)
         }
-        let lease = MemoryLease(service.responses, reader: head.grant.reader)
+        let lease = MemoryLease(service.responseBudget, readOnlyTokenName: head.grant.readOnlyTokenName)
         do throws(Problem) {
             run(try Options(head.query, service), body, head.grant, lease, on: loop, completion: finish)
         } catch {
@@ -57,7 +61,7 @@ struct BatchEndpoint: FastPath {
         let isStreamed: Bool
 
         init(_ text: Substring?, _ service: KeyService) throws(Problem) {
-            let query = try QueryParameters(text, known: ["timeout", "node", "stream"])
+            let query = try QueryParameters(text, allowed: ["timeout", "node", "stream"])
             try query.checkNode(service)
             timeout = try query.timeout()
             isStreamed = try query.boolean("stream") ?? false
@@ -66,17 +70,17 @@ struct BatchEndpoint: FastPath {
 
     private func run(
         _ options: Options, _ body: ByteBuffer, _ grant: Grant, _ lease: MemoryLease, on loop: any EventLoop,
-        completion: @escaping @Sendable (Result<Document, Problem>) -> Void
+        completion: @escaping @Sendable (Result<PreparedResponse, Problem>) -> Void
     ) {
         let items: [NamedOperation]
         do { items = try parse(body) } catch { return completion(.failure(error)) }
-        let response = BatchResponse(items: items, server: service.name, lease: lease)
+        let response = BatchResponse(items: items, nodeName: service.name, lease: lease)
         do throws(ServiceError) {
             try service.startBatch(
                 items.map(\.operation), isOrdered: !options.isStreamed, timeout: options.timeout, as: grant,
                 lease: lease
-            ) { started in
-                switch started {
+            ) { startResult in
+                switch startResult {
                 case .success(let run) where options.isStreamed:
                     response.stream(run, on: loop) { completion(.success($0)) }
                 case .success(let run): response.collect(run) { completion(.success($0)) }
@@ -96,7 +100,7 @@ struct BatchEndpoint: FastPath {
                     guard name == "operations" else {
                         throw json.error("unknown field \"\(name)\"; expected operations")
                     }
-                    items = try NamedOperation.list(&json, upTo: ServiceLimits.batchOperations, bounds)
+                    items = try NamedOperation.parseList(&json, upTo: ServiceLimits.maximumBatchOperations, bodyLimits)
                 }
                 guard let items else { throw json.error("the field \"operations\" is missing") }
                 return items

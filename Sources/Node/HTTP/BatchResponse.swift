@@ -10,29 +10,29 @@ internal import NIOCore
 struct BatchResponse: Sendable {
     /// How long a streamed batch holds results back in order to send them all together. After this time, results are
     /// sent as they arrive.
-    private static let gatherTime: TimeAmount = .milliseconds(20)
+    private static let coalescingDelay: TimeAmount = .milliseconds(20)
 
     let items: [NamedOperation]
     /// The name of this node.
-    let server: String
+    let nodeName: String
     let lease: MemoryLease
 
     /// Responds with one document that has all results, in request order.
-    func collect(_ run: BatchRun, completion: @escaping @Sendable (Document) -> Void) {
-        takeLine(of: run, isStreamed: false) { line, _ in completion(document(line, .json)) }
+    func collect(_ run: BatchRun, completion: @escaping @Sendable (PreparedResponse) -> Void) {
+        encodeNextResults(of: run, isStreamed: false) { line, _ in completion(document(line, .json)) }
     }
 
     /// Responds with lines of results, in the order in which the results arrive.
-    func stream(_ run: BatchRun, on loop: any EventLoop, completion: @escaping @Sendable (Document) -> Void) {
-        let timer: Scheduled<Void> = loop.scheduleTask(in: Self.gatherTime) { run.deliverEarly() }
-        takeLine(of: run, isStreamed: true) { line, isLast in
+    func stream(_ run: BatchRun, on loop: any EventLoop, completion: @escaping @Sendable (PreparedResponse) -> Void) {
+        let timer: Scheduled<Void> = loop.scheduleTask(in: Self.coalescingDelay) { run.deliverEarly() }
+        encodeNextResults(of: run, isStreamed: true) { line, isLast in
             timer.cancel()
-            var document: Document = document(line, .jsonLines)
+            var document: PreparedResponse = document(line, .jsonLines)
             if !isLast {
-                document.fields = HTTPField.unbuffered
-                document.rest = {
+                document.fields = HTTPField.noProxyBuffering
+                document.nextPart = {
                     await withCheckedContinuation { continuation in
-                        takeLine(of: run, isStreamed: true) { continuation.resume(returning: ($0, $1)) }
+                        encodeNextResults(of: run, isStreamed: true) { continuation.resume(returning: ($0, $1)) }
                     }
                 }
             }
@@ -40,19 +40,19 @@ struct BatchResponse: Sendable {
         }
     }
 
-    private func document(_ body: [UInt8], _ type: Document.ContentType) -> Document {
-        var document = Document(.ok, contentType: type, body: body)
-        lease.settle(at: body.count)
+    private func document(_ body: [UInt8], _ type: PreparedResponse.ContentType) -> PreparedResponse {
+        var document = PreparedResponse(.ok, contentType: type, body: body)
+        lease.forceResize(to: body.count)
         document.lease = lease
         return document
     }
 
-    private func takeLine(
+    private func encodeNextResults(
         of run: BatchRun, isStreamed: Bool, completion: @escaping @Sendable ([UInt8], _ isLast: Bool) -> Void
     ) {
         run.takeResults { results, isLast in
             let bytes: Int = results.reduce(0) { $0 + ($1.result?.outcome.valueBytes ?? 0) + 128 }
-            LargeWork.start(bytes: bytes) {
+            WorkOffloading.start(bytes: bytes) {
                 let ordered: [BatchRun.Result] = isStreamed ? results : results.sorted { $0.index < $1.index }
                 completion(encode(ordered, capacity: 64 + bytes, isStreamed: isStreamed), isLast)
             }
@@ -66,9 +66,9 @@ struct BatchResponse: Sendable {
         json.beginArray()
         for (index, result) in results {
             let length: Int = json.count
-            let leader: String? = isStreamed && result?.leader != server ? result?.leader : nil
+            let leader: String? = isStreamed && result?.leader != nodeName ? result?.leader : nil
             json.result(of: items[index], index: isStreamed ? index : nil, leader: leader) { () throws(Problem) in
-                guard let result else { throw StatusMapping.responseFull }
+                guard let result else { throw StatusMapping.responseFullProblem }
                 // JSON escaping may have made the values written so far longer than the memory reserved for them.
                 if case .value = result.outcome { try lease.require(length + result.outcome.valueBytes) }
                 return result

@@ -11,28 +11,30 @@ internal import NIOCore
 /// bodies, requests with an `Expect` header, local reads, and increments.
 struct KeyEndpoint {
     let service: KeyService
-    let bounds: BodyBounds
+    let bodyLimits: BodyLimits
 
     func respond(_ request: RequestContext) async throws -> Response {
-        let key = try KeyRequest(RequestHead(request), service: service)
-        if key.isLocal {
-            guard let record = try await service.local(key.key, as: request.grant, lease: request.lease) else {
-                throw StatusMapping.absent
+        let keyRequest = try KeyRequest(RequestHead(request), service: service)
+        if keyRequest.isLocal {
+            guard let record = try await service.readLocal(keyRequest.key, as: request.grant, lease: request.lease)
+            else {
+                throw StatusMapping.keyNotFoundProblem
             }
-            return try await LargeWork.run(bytes: record.value?.count ?? 0) {
-                try key.document(of: record, leader: nil).response
+            return try await WorkOffloading.run(bytes: record.value?.count ?? 0) {
+                try keyRequest.document(of: record, leader: nil).response
             }
         }
         var body = ByteBuffer()
-        if let limit = key.bodyLimit(bounds) { body = try await request.body.collect(upTo: limit) }
-        let (operation, keepsExpiry) = try await LargeWork.run(bytes: body.readableBytes) {
-            try key.parseOperation(body)
+        if let limit = keyRequest.bodyLimit(bodyLimits) { body = try await request.body.collect(upTo: limit) }
+        let (operation, keepsExpiry) = try await WorkOffloading.run(bytes: body.readableBytes) {
+            try keyRequest.parseOperation(body)
         }
         let (result, path) = try await service.execute(
-            operation, keepsExpiry: keepsExpiry, allowsAnyExpiry: key.expiresAt != nil, isTraced: key.isTraced,
-            timeout: key.timeout, as: request.grant, lease: request.lease)
-        return try await LargeWork.run(bytes: result.outcome.valueBytes) {
-            try key.document(of: result, to: operation, path: path, by: service.name).response
+            operation, keepsExpiry: keepsExpiry, allowsAnyExpiry: keyRequest.expiresAt != nil,
+            isTraced: keyRequest.isTraced,
+            timeout: keyRequest.timeout, as: request.grant, lease: request.lease)
+        return try await WorkOffloading.run(bytes: result.outcome.valueBytes) {
+            try keyRequest.document(of: result, to: operation, path: path, by: service.name).response
         }
     }
 }

@@ -8,8 +8,8 @@ internal import NIOCore
 
 /// A parsed request to `/kv/{key}`. The fast path and the general path both use it.
 struct KeyRequest {
-    private static let path: StaticString = "/kv/"
-    private static let increment: StaticString = "/increment"
+    private static let pathPrefix: StaticString = "/kv/"
+    private static let incrementSuffix: StaticString = "/increment"
 
     private enum Verb {
         case get, put, delete, increment
@@ -39,38 +39,41 @@ struct KeyRequest {
     /// - Throws: 400 for an invalid key or parameter, 405 for a method that this path doesn't support.
     init(_ head: borrowing RequestHead, service: KeyService) throws(Problem) {
         // The path is processed as bytes, because finding character boundaries is slow.
-        let rest = head.path.utf8.dropFirst(KeyRequest.path.utf8CodeUnitCount)
+        let pathAfterPrefix = head.path.utf8.dropFirst(KeyRequest.pathPrefix.utf8CodeUnitCount)
         switch head.method {
         case .get, .head: verb = .get
         case .put: verb = .put
         case .delete: verb = .delete
-        case .post where KeyRequest.isIncrement(rest): verb = .increment
+        case .post where KeyRequest.isIncrement(pathAfterPrefix): verb = .increment
         default:
-            throw .methodNotAllowed("GET, HEAD, PUT, DELETE" + (KeyRequest.isIncrement(rest) ? ", POST" : ""))
+            throw .methodNotAllowed(
+                "GET, HEAD, PUT, DELETE" + (KeyRequest.isIncrement(pathAfterPrefix) ? ", POST" : ""))
         }
         accept = head.accept
         ifMatch = head.ifMatch
         ifNoneMatch = head.ifNoneMatch
         mediaType = verb == .put ? head.mediaType : nil
-        key = try KeyPath.key(verb == .increment ? rest.dropLast(KeyRequest.increment.utf8CodeUnitCount) : rest)
+        key = try KeyURLPath.key(
+            verb == .increment
+                ? pathAfterPrefix.dropLast(KeyRequest.incrementSuffix.utf8CodeUnitCount) : pathAfterPrefix)
         // `KeyService` also checks the permission for the key, but only after the body has been read.
         do { try head.grant.require(covering: key.bytes) } catch { throw .forbidden(error.message) }
         jsonFormHasOwnETag = service.level >= ClusterLevel.formTags
-        if let plain = KeyRequest.plainTimeout(in: head.query) {
-            timeout = plain
+        if let simpleTimeout = KeyRequest.simpleQueryTimeout(in: head.query) {
+            timeout = simpleTimeout
             isLocal = false
             isTraced = false
             ttl = nil
             expiresAt = nil
             return
         }
-        let own =
+        let verbParameters =
             switch verb {
             case .get: ["consistency", "raw"]
             case .put: ["ttl", "expires_at", "keep_ttl", "trace"]
             case .delete, .increment: [String]()
             }
-        let query = try QueryParameters(head.query, known: own + ["node", "timeout"])
+        let query = try QueryParameters(head.query, allowed: verbParameters + ["node", "timeout"])
         timeout = try query.timeout()
         isLocal = try query.isLocal(service)
         isTraced = try query.boolean("trace") ?? false
@@ -95,7 +98,7 @@ struct KeyRequest {
 
     /// Returns the request's timeout if the query is absent or has only a valid `timeout` parameter, as in most
     /// requests of the client libraries. Returns `nil` if the query needs full parsing.
-    static func plainTimeout(in query: Substring?) -> Int? {
+    static func simpleQueryTimeout(in query: Substring?) -> Int? {
         guard let query else { return ServiceLimits.defaultTimeout }
         let name: String.UTF8View = "timeout=".utf8
         guard query.utf8.starts(with: name), query.utf8.count <= name.count + 9 else { return nil }
@@ -104,18 +107,18 @@ struct KeyRequest {
             guard case let digit = byte &- UInt8(ascii: "0"), digit < 10 else { return nil }
             timeout = timeout * 10 + Int(digit)
         }
-        return ServiceLimits.timeouts.contains(timeout) ? timeout : nil
+        return ServiceLimits.timeoutRange.contains(timeout) ? timeout : nil
     }
 
-    private static func isIncrement(_ rest: Substring.UTF8View) -> Bool {
-        rest.suffix(increment.utf8CodeUnitCount).elementsEqual(increment.description.utf8)
+    private static func isIncrement(_ pathAfterPrefix: Substring.UTF8View) -> Bool {
+        pathAfterPrefix.suffix(incrementSuffix.utf8CodeUnitCount).elementsEqual(incrementSuffix.description.utf8)
     }
 
     /// The maximum length of the request's body in bytes; `nil` if the request takes no body.
-    func bodyLimit(_ bounds: BodyBounds) -> Int? {
+    func bodyLimit(_ limits: BodyLimits) -> Int? {
         switch verb {
         case .get, .delete: nil
-        case .put: ValueBody.isJSON(mediaType) ? bounds.json : bounds.raw.limit(for: key.bytes)
+        case .put: ValueBody.isJSON(mediaType) ? limits.maximumJSONBytes : limits.rawValueLimits.limit(for: key.bytes)
         case .increment: 1_024
         }
     }
@@ -158,7 +161,7 @@ struct KeyRequest {
 
 extension QueryParameters {
     func timeout() throws(Problem) -> Int {
-        try integer("timeout", in: ServiceLimits.timeouts) ?? ServiceLimits.defaultTimeout
+        try integer("timeout", in: ServiceLimits.timeoutRange) ?? ServiceLimits.defaultTimeout
     }
 
     /// Whether the client requested a local read, which uses only this node's replicas. Also calls `checkNode`.

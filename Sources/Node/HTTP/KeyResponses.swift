@@ -14,36 +14,36 @@ extension KeyRequest {
     ///   - node: the node that received the request.
     func document(
         of result: OperationResult, to operation: Operation, path: WritePath? = nil, by node: String = ""
-    ) throws(Problem) -> Document {
+    ) throws(Problem) -> PreparedResponse {
         do throws(Problem) {
             if case .conditionFailed(let current?) = result.outcome {
-                throw try explained(StatusMapping.conditionFailed(current), current)
+                throw try addingWeakTagHint(StatusMapping.conditionFailed(current), current)
             }
             switch try StatusMapping.success(of: result, to: operation) {
             case .value(let record): return try document(of: record, leader: result.leader)
-            case .nothingToDelete: return deleted(result.leader)
+            case .nothingToDelete: return deleteResponse(result.leader)
             case .written(let status, let version, let acks, let required, let value):
-                if case .delete = operation { return deleted(result.leader) }
-                var document = Document(status, version: version, leader: result.leader, contentType: .json)
-                document.body = written(version, acks: acks, required: required, value: value) { json in
+                if case .delete = operation { return deleteResponse(result.leader) }
+                var document = PreparedResponse(status, version: version, leader: result.leader, contentType: .json)
+                document.body = successBody(version, acks: acks, required: required, value: value) { json in
                     if isTraced { json.path(path, entryNode: node, leader: result.leader) }
                 }
                 return document
             }
         } catch {
-            throw error.naming(result.leader)
+            throw error.withLeader(result.leader)
         }
     }
 
     /// The response to a get that found this record.
     /// - Throws: 412 if `If-Match` names another version.
-    func document(of record: Record, leader: String?) throws(Problem) -> Document {
+    func document(of record: Record, leader: String?) throws(Problem) -> PreparedResponse {
         if let tags = ifMatch, try !EntityTags(tags).matchesStrongly(record.version) {
-            throw try explained(StatusMapping.conditionFailed(record.version), record.version)
+            throw try addingWeakTagHint(StatusMapping.conditionFailed(record.version), record.version)
         }
-        let raw = "application/octet-stream"
-        let isRaw = accept.map { $0 != "*/*" && ($0 == raw || AcceptList($0).names(raw)) } ?? false
-        var document = Document(.ok, version: record.version, leader: leader)
+        let rawMediaType = "application/octet-stream"
+        let isRaw = accept.map { $0 != "*/*" && ($0 == rawMediaType || AcceptList($0).lists(rawMediaType)) } ?? false
+        var document = PreparedResponse(.ok, version: record.version, leader: leader)
         document.isJSONForm = !isRaw && jsonFormHasOwnETag
         document.variesByAccept = true
         let form: EntityTags.Form? = jsonFormHasOwnETag ? (isRaw ? .raw : .json) : nil
@@ -75,8 +75,8 @@ extension KeyRequest {
     /// Adds an explanation to the problem if `If-Match` names the current version only as a weak tag, which never
     /// matches (RFC 9110, 13.1.1). Such a tag comes from a response that a proxy has changed. Without the explanation,
     /// the message would report a mismatch with exactly the version that the client sent.
-    private func explained(_ problem: Problem, _ version: Version) throws(Problem) -> Problem {
-        guard let tags = ifMatch, try EntityTags(tags).isOnlyWeak(version) else { return problem }
+    private func addingWeakTagHint(_ problem: Problem, _ version: Version) throws(Problem) -> Problem {
+        guard let tags = ifMatch, try EntityTags(tags).matchesOnlyWeakly(version) else { return problem }
         var problem = problem
         problem.detail +=
             "; If-Match specifies it as a weak tag (W/), which never matches. Proxies weaken tags when they compress responses. "
@@ -84,21 +84,21 @@ extension KeyRequest {
         return problem
     }
 
-    private func written(
-        _ version: Version, acks: Int, required: Int, value: Int64?, more: (inout JSONWriter) -> Void
+    private func successBody(
+        _ version: Version, acks: Int, required: Int, value: Int64?, addFields: (inout JSONWriter) -> Void
     ) -> [UInt8] {
         var json = JSONWriter(capacity: key.bytes.count + 128)
         json.beginObject()
         json.name("key")
         json.string(utf8: key.bytes)
-        json.written(version, acks: acks, required: required, value: value)
-        more(&json)
+        json.writeResultFields(version, acks: acks, required: required, value: value)
+        addFields(&json)
         json.endObject()
         return json.finishBytes()
     }
 
     /// The response to a delete: 204 even if the key had no value, because the key is absent afterwards in either case.
-    private func deleted(_ leader: String?) -> Document { Document(.noContent, leader: leader) }
+    private func deleteResponse(_ leader: String?) -> PreparedResponse { PreparedResponse(.noContent, leader: leader) }
 }
 
 extension JSONWriter {
@@ -140,7 +140,8 @@ extension JSONWriter {
         endObject()
     }
 
-    mutating func written(_ version: Version, acks: Int, required: Int, value: Int64?) {
+    /// Writes the fields that describe a successful write. `value` is the new value after an increment.
+    mutating func writeResultFields(_ version: Version, acks: Int, required: Int, value: Int64?) {
         if let value {
             name("value")
             string(String(value))
@@ -156,7 +157,7 @@ extension JSONWriter {
 
 extension Problem {
     /// Returns this problem with the name of the leader that decided the request's outcome.
-    fileprivate func naming(_ leader: String?) -> Problem {
+    fileprivate func withLeader(_ leader: String?) -> Problem {
         var problem = self
         problem.leader = leader
         return problem

@@ -12,23 +12,23 @@ struct KeysEndpoint {
     let service: KeyService
 
     func respond(_ request: RequestContext) async throws -> Response {
-        try request.allow(.get, .head, .delete)
+        try request.requireMethod(.get, .head, .delete)
         if request.method == .delete { return try await PrefixEndpoint(service: service).delete(request) }
         let query = try QueryParameters(
             request.query,
-            known: [
+            allowed: [
                 "prefix", "start", "end", "delimiter", "limit", "cursor", "values", "preview", "node", "consistency",
             ])
-        let preview = try query.integer("preview", in: ServiceLimits.previewBytes)
-        let values = try query.boolean("values") ?? (preview != nil)
-        let wanted = ListingQuery(
+        let preview = try query.integer("preview", in: ServiceLimits.previewLengthRange)
+        let includesValues = try query.boolean("values") ?? (preview != nil)
+        let listingQuery = ListingQuery(
             prefix: query.bytes("prefix") ?? [], delimiter: query.bytes("delimiter"),
-            limit: try query.integer("limit", in: ServiceLimits.pageSizes) ?? KeysEndpoint.defaultLimit,
-            after: try KeysEndpoint.cursor(query), values: values, preview: preview,
+            limit: try query.integer("limit", in: ServiceLimits.pageSizeRange) ?? KeysEndpoint.defaultLimit,
+            after: try KeysEndpoint.cursor(query), includesValues: includesValues, previewBytes: preview,
             isLocal: try query.isLocal(service), range: try Self.range(query))
-        let listing = try await service.list(wanted, as: request.grant, lease: request.lease)
+        let listing = try await service.list(listingQuery, as: request.grant, lease: request.lease)
         let bytes = listing.entries.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
-        let body = await LargeWork.run(bytes: bytes) { listing.body(values) }
+        let body = await WorkOffloading.run(bytes: bytes) { listing.body(includesValues) }
         return Response(status: .ok, headers: [.contentType: HTTPField.json.value], body: body)
     }
 
@@ -48,17 +48,17 @@ struct KeysEndpoint {
 }
 
 extension Listing {
-    fileprivate func body(_ values: Bool) -> ResponseBody {
+    fileprivate func body(_ includesValues: Bool) -> ResponseBody {
         var json = JSONWriter(capacity: 64 + entries.count * 64)
         json.beginObject()
         json.name("keys")
         json.beginArray()
-        for (entry, size) in zip(entries, sizes) {
+        for (entry, size) in zip(entries, valueSizes) {
             json.beginObject()
             json.name("key")
             json.string(utf8: entry.key.bytes)
-            json.record(entry.record, withValue: values)
-            if values {
+            json.record(entry.record, withValue: includesValues)
+            if includesValues {
                 json.name("size")
                 json.integer(size)
             }
@@ -77,7 +77,7 @@ extension Listing {
         }
         json.name("incomplete")
         json.beginArray()
-        for partition in incomplete.sorted() { json.integer(partition.rawValue) }
+        for partition in unavailablePartitions.sorted() { json.integer(partition.rawValue) }
         json.endArray()
         json.endObject()
         return .inPieces(json.finish())

@@ -12,27 +12,27 @@ struct NamedOperation: Sendable {
     let key: Key
     let operation: Operation
 
-    static func list(
-        _ json: inout JSONScanner, upTo limit: Int, _ bounds: BodyBounds
+    static func parseList(
+        _ json: inout JSONScanner, upTo limit: Int, _ bodyLimits: BodyLimits
     ) throws(JSONError) -> [NamedOperation] {
         var items: [NamedOperation] = []
         try json.array { (json) throws(JSONError) in
             guard items.count < limit else { throw json.error("the list has more than \(limit) operations") }
-            items.append(try NamedOperation(&json, bounds))
+            items.append(try NamedOperation(&json, bodyLimits))
         }
         return items
     }
 
-    private init(_ json: inout JSONScanner, _ bounds: BodyBounds) throws(JSONError) {
+    private init(_ json: inout JSONScanner, _ bodyLimits: BodyLimits) throws(JSONError) {
         let start = json.offset
         var name: String?
         var bytes: [UInt8]?
         var valueFields = ValueFields()
-        var step: Int64?
+        var delta: Int64?
         var keepsExpiry: Bool = false
         try json.object { (field, json) throws(JSONError) in
             switch field {
-            case "by": step = try json.integer()
+            case "by": delta = try json.integer()
             case "op": name = try json.text()
             case "key": bytes = try json.string()
             default:
@@ -47,7 +47,7 @@ struct NamedOperation: Sendable {
         guard let name, let bytes else { throw json.error("an operation needs \"op\" and \"key\"", at: start) }
         let key = try json.key(bytes, at: start)
         let value = try valueFields.value(&json)
-        guard step == nil || name == "increment" else {
+        guard delta == nil || name == "increment" else {
             throw json.error("only an increment accepts \"by\"", at: start)
         }
         if valueFields.ttl != nil, name == "get" || name == "delete" {
@@ -60,13 +60,14 @@ struct NamedOperation: Sendable {
         self.key = key
         switch (name, value) {
         case ("increment", nil):
-            operation = .increment(key, by: step ?? 1, expiresAt: TimeToLive.expiry(valueFields.ttl))
+            operation = .increment(key, by: delta ?? 1, expiresAt: TimeToLive.expiry(valueFields.ttl))
         case ("get", nil): operation = .get(key)
         case ("delete", nil): operation = .delete(key, .none)
         case ("put", let value?):
-            guard value.count <= bounds.value else {
+            guard value.count <= bodyLimits.maximumValueBytes else {
                 throw json.error(
-                    "the value is too large: it has \(value.count) bytes, and the limit is \(bounds.value)", at: start)
+                    "the value is too large: it has \(value.count) bytes, and the limit is \(bodyLimits.maximumValueBytes)",
+                    at: start)
             }
             let expiry: UInt64 = keepsExpiry ? Operation.keptExpiry : TimeToLive.expiry(valueFields.ttl)
             operation = .put(key, value: value, expiresAt: expiry, .none)
@@ -120,7 +121,7 @@ extension JSONWriter {
             case .written(let status, let version, let acks, let required, let value):
                 name("status")
                 if case .delete = item.operation { integer(204) } else { integer(status.code) }
-                written(version, acks: acks, required: required, value: value)
+                writeResultFields(version, acks: acks, required: required, value: value)
             }
         } catch {
             error.write(to: &self, requestID: nil)

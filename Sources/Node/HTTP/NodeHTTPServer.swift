@@ -55,17 +55,17 @@ public struct NodeHTTPServer: Service {
             service, controllerURL: controllerURL, maximumBodyLength: maximumBodyLength, usesFastPath: usesFastPath)
         server = HTTPServer(
             host: host, port: port, limits: limits, hosts: hosts, security: security, routes: routes,
-            responses: service.responses,
+            responseBudget: service.responseBudget,
             eventLoopGroup: eventLoopGroup, logger: logger,
             clusterID: { await service.status().clusterID.map { String($0) } },
             // This throws only if the node has no cluster map yet.
-            gate: CertificateGate(members: { (try? await service.backups.map())?.nodes ?? [] }),
+            certificateGate: CertificateGate(members: { (try? await service.backups.clusterMap())?.nodes ?? [] }),
             onBound: onBound)
     }
 
     /// Starts draining connections, so that clients reconnect, possibly to other nodes. Call this at the start of a
     /// shutdown, while the process is still serving.
-    public func windDown() { server.windDown() }
+    public func windDown() { server.stopKeepAlive() }
 
     /// Serves until cancelled, or until a graceful shutdown, which finishes the requests in progress and ends watches.
     /// - Throws: `HTTPServerError` if the server cannot listen on the address.

@@ -9,65 +9,66 @@ extension Routes {
     /// - Parameter usesFastPath: `false` sends every request through the general path, which gives the same responses
     ///   but uses more CPU time.
     init(_ service: KeyService, controllerURL: String?, maximumBodyLength: Int?, usesFastPath: Bool) {
-        let bounds = BodyBounds(service.valueLimits, maximumBodyLength: maximumBodyLength)
-        let key = KeyEndpoint(service: service, bounds: bounds)
+        let bodyLimits = BodyLimits(service.valueLimits, maximumBodyLength: maximumBodyLength)
+        let key = KeyEndpoint(service: service, bodyLimits: bodyLimits)
         let keys = KeysEndpoint(service: service)
-        let batch = BatchEndpoint(service: service, bounds: bounds)
-        let transaction = TransactionEndpoint(service: service, bounds: bounds)
+        let batch = BatchEndpoint(service: service, bodyLimits: bodyLimits)
+        let transaction = TransactionEndpoint(service: service, bodyLimits: bodyLimits)
         let replicas = ReplicasEndpoint(service: service)
         let watch = WatchEndpoint(service: service)
         let status = StatusEndpoints(service: service, controllerURL: controllerURL)
         let backups = BackupEndpoints(service: service)
-        let writing = RequiredAccess.reading(orChanging: .write)
+        let readOrWrite = RequiredAccess.read(otherMethods: .write)
         let routes: [Route] = [
             Route(
-                "/kv/*", label: "kv", access: writing, inputs: RouteInputs.key,
-                fastPath: usesFastPath ? KeyFastPath(service: service, bounds: bounds) : nil,
+                "/kv/*", label: "kv", access: readOrWrite, inputs: RouteInputs.keyRoute,
+                fastPath: usesFastPath ? KeyFastPath(service: service, bodyLimits: bodyLimits) : nil,
                 respond: key.respond),
-            Route("/keys", label: "keys", access: writing, inputs: RouteInputs.keys, respond: keys.respond),
-            Route("/count", label: "keys", access: writing, respond: PrefixEndpoint(service: service).count),
+            Route("/keys", label: "keys", access: readOrWrite, inputs: RouteInputs.keysRoute, respond: keys.respond),
+            Route("/count", label: "keys", access: readOrWrite, respond: PrefixEndpoint(service: service).count),
             Route(
-                "/ttl/*", label: "kv", access: writing, inputs: RouteInputs.ttl,
+                "/ttl/*", label: "kv", access: readOrWrite, inputs: RouteInputs.ttlRoute,
                 respond: TTLEndpoint(service: service).respond),
             // A batch or transaction of only gets is a read, so these two routes need only read permission. The service
             // checks the permissions for each operation.
             Route(
-                "/batch", label: "batch", access: .reading(orChanging: .read), inputs: [.post: .body],
+                "/batch", label: "batch", access: .read(otherMethods: .read), inputs: [.post: .body],
                 fastPath: usesFastPath ? batch : nil, respond: batch.respond),
             Route(
-                "/txn", label: "txn", access: .reading(orChanging: .read), inputs: [.post: .body],
+                "/txn", label: "txn", access: .read(otherMethods: .read), inputs: [.post: .body],
                 fastPath: usesFastPath ? transaction : nil,
                 respond: transaction.respond),
             Route(
-                "/session", label: "batch", access: writing, inputs: [.post: .body],
-                respond: SessionEndpoint(service: service, bounds: bounds).respond),
-            Route("/replicas", label: "replicas", access: writing, respond: replicas.respond),
-            Route("/watch", label: "watch", access: writing, inputs: [.get: .lastEventID], respond: watch.respond),
-            Route("/backup", label: "backup", access: writing, respond: backups.describe),
-            Route("/backup/page", label: "backup", access: writing, respond: backups.page),
+                "/session", label: "batch", access: readOrWrite, inputs: [.post: .body],
+                respond: SessionEndpoint(service: service, bodyLimits: bodyLimits).respond),
+            Route("/replicas", label: "replicas", access: readOrWrite, respond: replicas.respond),
+            Route("/watch", label: "watch", access: readOrWrite, inputs: [.get: .lastEventID], respond: watch.respond),
+            Route("/backup", label: "backup", access: readOrWrite, respond: backups.describe),
+            Route("/backup/page", label: "backup", access: readOrWrite, respond: backups.page),
             Route(
-                "/backup/report", label: "backup", access: .reading(orChanging: .read), inputs: [.post: []],
+                "/backup/report", label: "backup", access: .read(otherMethods: .read), inputs: [.post: []],
                 respond: backups.report),
             Route(
-                "/restore/floor", label: "backup", access: writing, inputs: [.post: []], respond: backups.raiseVersions),
-            .alive, .version, .whoAmI, .description,
-            .get("/readyz", access: .nothing, respond: status.ready),
+                "/restore/floor", label: "backup", access: readOrWrite, inputs: [.post: []],
+                respond: backups.raiseVersions),
+            .liveness, .version, .whoAmI, .openAPI,
+            .get("/readyz", access: .unauthenticated, respond: status.ready),
             .get("/health", respond: status.health),
             .get("/metrics", respond: status.metrics),
         ]
-        let rest = Route("/*", label: "other", access: writing, inputs: [:]) {
+        let fallback = Route("/*", label: "other", access: readOrWrite, inputs: [:]) {
             throw ControllerPaths.notFound($0.path, node: service.name, controllerURL: controllerURL)
         }
-        self.init(routes.map { $0.named(service.name) }, otherwise: rest.named(service.name))
+        self.init(routes.map { $0.addingNodeName(service.name) }, otherwise: fallback.addingNodeName(service.name))
     }
 }
 
 extension Route {
     /// Returns this route, wrapped so that it adds the node's name to its responses and converts the service's errors
     /// to a `Problem`.
-    fileprivate func named(_ node: String) -> Route {
+    fileprivate func addingNodeName(_ node: String) -> Route {
         let servedBy = HTTPField(name: .kvServedBy, value: node)
-        return responding { request, respond in
+        return withMiddleware { request, respond in
             do {
                 var response = try await respond(request)
                 response.headers.append(servedBy)

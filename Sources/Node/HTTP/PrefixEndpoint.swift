@@ -10,19 +10,19 @@ internal import KVService
 struct PrefixEndpoint {
     /// The cursor before the first key: a NUL, which no key contains. Many clients would mistake an empty cursor for
     /// the end.
-    private static let start = Base64.encodeURLSafe([0])
-    private static let parameters = ["prefix", "cursor", "timeout", "node"]
+    private static let startCursor = Base64.encodeURLSafe([0])
+    private static let commonParameters = ["prefix", "cursor", "timeout", "node"]
 
     let service: KeyService
 
     func count(_ request: RequestContext) async throws -> Response {
-        try request.allow(.get, .head)
+        try request.requireMethod(.get, .head)
         return try await run(
-            .count, try QueryParameters(request.query, known: Self.parameters + ["start", "end"]), request)
+            .count, try QueryParameters(request.query, allowed: Self.commonParameters + ["start", "end"]), request)
     }
 
     func delete(_ request: RequestContext) async throws -> Response {
-        let query = try QueryParameters(request.query, known: Self.parameters + ["all", "dry_run"])
+        let query = try QueryParameters(request.query, allowed: Self.commonParameters + ["all", "dry_run"])
         // An empty `all=` does not count as true, because it may come from an unset shell variable, just as an empty
         // `prefix=` may.
         let allowsAll = try query.boolean("all") == true && query.bytes("all") != []
@@ -43,7 +43,7 @@ struct PrefixEndpoint {
         _ action: KeyService.PrefixAction, _ query: QueryParameters, _ request: RequestContext
     ) async throws -> Response {
         try query.checkNode(service)
-        let (after, pass) = try Self.position(query)
+        let (after, pass) = try Self.decodeCursor(query)
         let (progress, failure) = try await service.scan(
             query.bytes("prefix") ?? [], range: try KeysEndpoint.range(query), after: after, pass: pass, action,
             timeout: try query.timeout(),
@@ -57,27 +57,27 @@ struct PrefixEndpoint {
         if progress.isComplete {
             json.null()
         } else {
-            json.string(utf8: Self.cursor(progress))
+            json.string(utf8: Self.encodeCursor(progress))
         }
         json.endObject()
-        return Document(.ok, contentType: .json, body: json.finishBytes()).response
+        return PreparedResponse(.ok, contentType: .json, body: json.finishBytes()).response
     }
 
     /// Encodes the last processed key as a cursor. If the delete takes two passes (see `PrefixPass`), a NUL and the
     /// number of the pass precede the key.
-    private static func cursor(_ progress: PrefixProgress) -> [UInt8] {
-        let bytes = (progress.pass == .only ? [] : [0, progress.pass.rawValue]) + (progress.after?.bytes ?? [])
-        return bytes.isEmpty ? start : Base64.encodeURLSafe(bytes)
+    private static func encodeCursor(_ progress: PrefixProgress) -> [UInt8] {
+        let bytes = (progress.pass == .single ? [] : [0, progress.pass.rawValue]) + (progress.after?.bytes ?? [])
+        return bytes.isEmpty ? startCursor : Base64.encodeURLSafe(bytes)
     }
 
-    private static func position(_ query: QueryParameters) throws -> (after: Key?, pass: PrefixPass) {
-        guard query.bytes("cursor") != start else { return (nil, .only) }
+    private static func decodeCursor(_ query: QueryParameters) throws -> (after: Key?, pass: PrefixPass) {
+        guard query.bytes("cursor") != startCursor else { return (nil, .single) }
         if let bytes = query.bytes("cursor").flatMap({ Base64.decodeURLSafe($0) }), bytes.count >= 2, bytes[0] == 0,
-            let pass = PrefixPass(rawValue: bytes[1]), pass != .only
+            let pass = PrefixPass(rawValue: bytes[1]), pass != .single
         {
             if bytes.count == 2 { return (nil, pass) }
             if let key = try? Key(validating: Array(bytes[2...])) { return (key, pass) }
         }
-        return (try KeysEndpoint.cursor(query), .only)
+        return (try KeysEndpoint.cursor(query), .single)
     }
 }

@@ -10,13 +10,13 @@ struct ReplicasEndpoint {
     let service: KeyService
 
     func respond(_ request: RequestContext) async throws -> Response {
-        try request.allow(.get, .head)
-        let query = try QueryParameters(request.query, known: ["key", "node"])
+        try request.requireMethod(.get, .head)
+        let query = try QueryParameters(request.query, allowed: ["key", "node"])
         try query.checkNode(service)
         guard let bytes = query.bytes("key") else {
             throw Problem.badRequest("missing_parameter", "the parameter \"key\" is missing")
         }
-        let key = try KeyPath.key(bytes)
+        let key = try KeyURLPath.key(bytes)
         let reply = try await service.replicas(of: key, as: request.grant)
         guard reply.replicas.contains(where: { $0.state != .missing }) else {
             throw Problem(.notFound, "not_found", "no replica has a record of the key")

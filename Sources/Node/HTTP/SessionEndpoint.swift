@@ -8,21 +8,21 @@ internal import NIOCore
 /// `POST /session` puts, renews and deletes the keys of a session, and returns a status for each, like a batch. A
 /// session is a set of keys that a client keeps alive by renewing their TTL.
 struct SessionEndpoint {
-    private static let outdated = Problem(
+    private static let outdatedReceiptProblem = Problem(
         .conflict, "receipt_outdated",
         "the key has a later expiry than the receipt; if a renewal had an unknown outcome, retry with the new receipt",
         outcome: .notApplied)
 
     let service: KeyService
-    let bounds: BodyBounds
+    let bodyLimits: BodyLimits
 
     func respond(_ request: RequestContext) async throws -> Response {
-        try request.allow(.post)
-        let query = try QueryParameters(request.query, known: ["timeout", "node"])
+        try request.requireMethod(.post)
+        let query = try QueryParameters(request.query, allowed: ["timeout", "node"])
         try query.checkNode(service)
         let timeout: Int = try query.timeout()
-        let body: ByteBuffer = try await request.body.collect(upTo: bounds.json)
-        let (ttl, operations) = try await LargeWork.run(bytes: body.readableBytes) { try Self.parse(body) }
+        let body: ByteBuffer = try await request.body.collect(upTo: bodyLimits.maximumJSONBytes)
+        let (ttl, operations) = try await WorkOffloading.run(bytes: body.readableBytes) { try Self.parse(body) }
         let results: [SessionResult] = try await service.run(
             session: operations, ttl: ttl, timeout: timeout, as: request.grant, lease: request.lease)
         var json = JSONWriter(capacity: 64 + 128 * results.count)
@@ -32,7 +32,7 @@ struct SessionEndpoint {
         for (operation, result) in zip(operations, results) { Self.write(result, of: operation, to: &json) }
         json.endArray()
         json.endObject()
-        return Document(.ok, contentType: .json, body: json.finishBytes()).response
+        return PreparedResponse(.ok, contentType: .json, body: json.finishBytes()).response
     }
 
     private static func write(_ result: SessionResult, of operation: SessionOperation, to json: inout JSONWriter) {
@@ -46,7 +46,7 @@ struct SessionEndpoint {
         json.name("key")
         json.string(utf8: operation.key.bytes)
         switch result {
-        case .held(let receipt):
+        case .stored(let receipt):
             json.name("status")
             json.integer(200)
             json.name("receipt")
@@ -55,7 +55,7 @@ struct SessionEndpoint {
             json.name("status")
             json.integer(204)
         case .outdated(let receipt):
-            outdated.write(to: &json, requestID: nil)
+            outdatedReceiptProblem.write(to: &json, requestID: nil)
             json.name("receipt")
             json.string(receipt.description)
         case .failed(let failure): StatusMapping.problem(of: failure, to: operation).write(to: &json, requestID: nil)
@@ -71,7 +71,7 @@ struct SessionEndpoint {
                 try json.object { (name, json) throws(JSONError) in
                     switch name {
                     case "ttl": ttl = try json.double()
-                    case "operations": operations = try list(&json)
+                    case "operations": operations = try parseOperations(&json)
                     default: throw json.error("unknown field \"\(name)\"; expected ttl or operations")
                     }
                 }
@@ -83,18 +83,18 @@ struct SessionEndpoint {
         }
     }
 
-    private static func list(_ json: inout JSONScanner) throws(JSONError) -> [SessionOperation] {
+    private static func parseOperations(_ json: inout JSONScanner) throws(JSONError) -> [SessionOperation] {
         var operations: [SessionOperation] = []
         try json.array { (json) throws(JSONError) in
-            guard operations.count < ServiceLimits.batchOperations else {
-                throw json.error("the list has more than \(ServiceLimits.batchOperations) operations")
+            guard operations.count < ServiceLimits.maximumBatchOperations else {
+                throw json.error("the list has more than \(ServiceLimits.maximumBatchOperations) operations")
             }
-            operations.append(try operation(&json))
+            operations.append(try parseOperation(&json))
         }
         return operations
     }
 
-    private static func operation(_ json: inout JSONScanner) throws(JSONError) -> SessionOperation {
+    private static func parseOperation(_ json: inout JSONScanner) throws(JSONError) -> SessionOperation {
         let start: Int = json.offset
         var name: String?
         var bytes: [UInt8]?

@@ -65,7 +65,7 @@ struct StatusEndpoints {
         text.gauge("kv_ready", "1 when the node is ready to serve requests.", status.isReady ? 1 : 0)
         text.gauge("kv_problems", "Problems that the node reports in /health.", status.reasons.count)
         text.family("kv_node_condition", "1 while the node has this condition.", "gauge")
-        for code in NodeCondition.Code.known {
+        for code in NodeCondition.Code.exportedAsMetrics {
             let isActive = status.conditions.contains { $0.code == code }
             text.sample("kv_node_condition", "node=\"\(name)\",code=\"\(code.rawValue)\"", isActive ? 1 : 0)
         }

@@ -17,7 +17,7 @@ package import KVService
 /// | `absent` | 404 for a read, 204 for a delete |
 /// | `conditionFailed` | 412 with the current `ETag` |
 /// | `notANumber` | 409 |
-/// | `refused` | 503, 507 or 413: nothing was or will be written |
+/// | `rejected` | 503, 507 or 413: nothing was or will be written |
 /// | `unknown` | 504, the write may take effect now, later or never |
 package enum StatusMapping {
     /// The successful outcomes.
@@ -33,10 +33,10 @@ package enum StatusMapping {
     package static func success(of result: OperationResult, to operation: Operation) throws(Problem) -> Success {
         switch result.outcome {
         case .value(let record):
-            guard record.value != nil else { throw absent }
+            guard record.value != nil else { throw keyNotFoundProblem }
             return .value(record)
         case .absent:
-            guard case .delete = operation else { throw absent }
+            guard case .delete = operation else { throw keyNotFoundProblem }
             return .nothingToDelete
         case .written(let version, let acks, let required, let value):
             var status = HTTPResponse.Status.ok
@@ -49,11 +49,11 @@ package enum StatusMapping {
                 .conflict, "not_a_number",
                 "cannot increment: the value is not an integer, or the result overflows 64 bits",
                 outcome: .notApplied, headers: [.eTag: current.entityTag])
-        case .refused(let refusal):
-            throw refused(refusal, isWrite: operation.isWrite)
+        case .rejected(let rejection):
+            throw rejectionProblem(rejection, isWrite: operation.isWrite)
         case .unknown(let acked, let required):
-            throw unknown(acked: acked, required: required, isWrite: operation.isWrite)
-        case .passed, .transacted: throw unexpected
+            throw unknownOutcomeProblem(acked: acked, required: required, isWrite: operation.isWrite)
+        case .passed, .transacted: throw unexpectedResultProblem
         }
     }
 
@@ -74,33 +74,33 @@ package enum StatusMapping {
             problem.detail += "; the transaction increments \(keys.sorted().joined(separator: ", "))"
             throw problem
         }
-        throw unexpected
+        throw unexpectedResultProblem
     }
 
     /// The problem for `SessionResult.failed`.
     package static func problem(of result: OperationResult, to operation: SessionOperation) -> Problem {
         do { _ = try success(of: result, to: operation.asWrite) } catch { return error }
-        return unexpected
+        return unexpectedResultProblem
     }
 
     /// The problem for the failure of `KeyService.scan`.
     package static func problem(ofScan failure: Outcome) -> Problem {
-        if case .refused(let refusal) = failure { return refused(refusal, isWrite: true) }
+        if case .rejected(let rejection) = failure { return rejectionProblem(rejection, isWrite: true) }
         return Problem(
             .gatewayTimeout, "outcome_unknown",
             "some deletes were not acknowledged in time and may take effect now, later or never; repeat the "
                 + "request to delete the remaining keys", outcome: .unknown)
     }
 
-    package static let responseFull = Problem(
+    package static let responseFullProblem = Problem(
         .contentTooLarge, "batch_answer_full",
-        "the response has reached its limit of \(ServiceLimits.responseValueBytes) bytes of values; request this key again"
+        "the response has reached its limit of \(ServiceLimits.maximumResponseValueBytes) bytes of values; request this key again"
     )
 
-    package static let unexpected = Problem(
+    package static let unexpectedResultProblem = Problem(
         .internalServerError, "internal", "internal error: the result does not match the type of operation")
 
-    package static let absent = Problem(.notFound, "not_found", "the key does not exist")
+    package static let keyNotFoundProblem = Problem(.notFound, "not_found", "the key does not exist")
 
     static func conditionFailed(_ current: Version?) -> Problem {
         Problem(
@@ -110,7 +110,7 @@ package enum StatusMapping {
             headers: current.map { [.eTag: $0.entityTag] } ?? [:])
     }
 
-    private static func unknown(acked: Int, required: Int, isWrite: Bool) -> Problem {
+    private static func unknownOutcomeProblem(acked: Int, required: Int, isWrite: Bool) -> Problem {
         Problem(
             .gatewayTimeout, "outcome_unknown",
             isWrite
@@ -119,9 +119,9 @@ package enum StatusMapping {
             outcome: isWrite ? .unknown : nil, acked: acked, required: required)
     }
 
-    static func refused(_ refusal: Refusal, isWrite: Bool) -> Problem {
+    static func rejectionProblem(_ rejection: OperationRejection, isWrite: Bool) -> Problem {
         var problem: Problem
-        switch refusal {
+        switch rejection {
         case .noQuorum(let reachable, let required):
             problem = .serviceUnavailable(
                 "no_quorum",

@@ -14,16 +14,16 @@ struct TTLEndpoint {
     let service: KeyService
 
     func respond(_ request: RequestContext) async throws -> Response {
-        try request.allow(.get, .head, .put, .delete)
-        let key = try KeyPath.key(request.path.utf8.dropFirst("/ttl/".utf8.count))
-        let query = try QueryParameters(request.query, known: ["timeout", "node"])
+        try request.requireMethod(.get, .head, .put, .delete)
+        let key = try KeyURLPath.key(request.path.utf8.dropFirst("/ttl/".utf8.count))
+        let query = try QueryParameters(request.query, allowed: ["timeout", "node"])
         try query.checkNode(service)
         let timeout = try query.timeout()
         if request.method == .get || request.method == .head {
             let result = try await service.execute(.get(key), timeout: timeout, as: request.grant, lease: request.lease)
                 .result
             guard case .value(let record) = try StatusMapping.success(of: result, to: .get(key)) else {
-                throw StatusMapping.unexpected
+                throw StatusMapping.unexpectedResultProblem
             }
             return Self.response(key, record.version, expiresAt: record.expiresAt, leader: result.leader)
         }
@@ -36,7 +36,7 @@ struct TTLEndpoint {
         let result = try await service.setExpiry(
             of: key, to: expiresAt, condition, timeout: timeout, as: request.grant, lease: request.lease)
         let success = try StatusMapping.success(of: result, to: .put(key, value: [], expiresAt: expiresAt, condition))
-        guard case .written(_, let version, _, _, _) = success else { throw StatusMapping.unexpected }
+        guard case .written(_, let version, _, _, _) = success else { throw StatusMapping.unexpectedResultProblem }
         return Self.response(key, version, expiresAt: expiresAt, leader: result.leader)
     }
 
@@ -72,6 +72,6 @@ struct TTLEndpoint {
             json.integer(expiresAt)
         }
         json.endObject()
-        return Document(.ok, leader: leader, contentType: .json, body: json.finishBytes()).response
+        return PreparedResponse(.ok, leader: leader, contentType: .json, body: json.finishBytes()).response
     }
 }

@@ -13,52 +13,59 @@ internal import NIOCore
 /// time. All keys must hash to the same slot. Short requests take the fast path.
 struct TransactionEndpoint: FastPath {
     let service: KeyService
-    let bounds: BodyBounds
+    let bodyLimits: BodyLimits
 
+    /// The maximum length of a body on the fast path, in bytes.
     let maximumBodyLength = 64 << 10
-    private var limit: Int { min(bounds.json, TransactionBody.maximumLength) }
+    /// The maximum length of any transaction's body, on either path.
+    private var maximumBodyBytes: Int { min(bodyLimits.maximumJSONBytes, TransactionBody.maximumLength) }
 
     func respond(_ request: RequestContext) async throws -> Response {
-        try request.allow(.post)
-        let body = try await request.body.collect(upTo: limit)
+        try request.requireMethod(.post)
+        let body = try await request.body.collect(upTo: maximumBodyBytes)
         return try await withCheckedContinuation { continuation in
             let (query, grant, lease) = (request.query, request.grant, request.lease)
-            LargeWork.start(bytes: body.readableBytes) {
+            WorkOffloading.start(bytes: body.readableBytes) {
                 run(query, body, grant, lease) { continuation.resume(returning: $0) }
             }
         }.get().response
     }
 
-    func handles(_ head: RequestHead) -> Bool { head.method == .post && head.contentLength <= limit }
+    func handles(_ head: RequestHead) -> Bool { head.method == .post && head.contentLength <= maximumBodyBytes }
 
     func respond(
         _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
-        completion: @escaping @Sendable (Document) -> Void
+        completion: @escaping @Sendable (PreparedResponse) -> Void
     ) {
-        run(head.query, body, head.grant, MemoryLease(service.responses, reader: head.grant.reader)) { result in
-            var document: Document
-            do throws(Problem) { document = try result.get() } catch { document = error.document(requestID: requestID) }
-            document.server = service.name
+        run(
+            head.query, body, head.grant,
+            MemoryLease(service.responseBudget, readOnlyTokenName: head.grant.readOnlyTokenName)
+        ) { result in
+            var document: PreparedResponse
+            do throws(Problem) { document = try result.get() } catch {
+                document = error.preparedResponse(requestID: requestID)
+            }
+            document.servedBy = service.name
             completion(document)
         }
     }
 
     private func run(
         _ query: Substring?, _ body: ByteBuffer, _ grant: Grant, _ lease: MemoryLease,
-        completion: @escaping @Sendable (Result<Document, Problem>) -> Void
+        completion: @escaping @Sendable (Result<PreparedResponse, Problem>) -> Void
     ) {
         do throws(Problem) {
-            let query = try QueryParameters(query, known: ["timeout", "node"])
+            let query = try QueryParameters(query, allowed: ["timeout", "node"])
             try query.checkNode(service)
             let timeout = try query.timeout()
-            let wanted = try TransactionBody(body, bounds)
-            let transaction = wanted.transaction
+            let parsedBody = try TransactionBody(body, bodyLimits)
+            let transaction = parsedBody.transaction
             let finish = { @Sendable (outcome: Outcome) in
-                LargeWork.start(bytes: outcome.valueBytes) {
+                WorkOffloading.start(bytes: outcome.valueBytes) {
                     completion(
-                        Result { () throws(Problem) -> Document in
-                            var document = try wanted.document(of: outcome, transaction)
-                            lease.settle(at: document.body.count)
+                        Result { () throws(Problem) -> PreparedResponse in
+                            var document = try parsedBody.document(of: outcome, transaction)
+                            lease.forceResize(to: document.body.count)
                             document.lease = lease
                             return document
                         })
@@ -80,7 +87,7 @@ struct TransactionEndpoint: FastPath {
 extension TransactionBody {
     /// Builds the response to the transaction.
     /// - Throws: a `Problem` if the transaction was not applied, or its outcome is unknown.
-    fileprivate func document(of outcome: Outcome, _ transaction: Transaction) throws(Problem) -> Document {
+    fileprivate func document(of outcome: Outcome, _ transaction: Transaction) throws(Problem) -> PreparedResponse {
         let (isCommitted, outcomes) = try StatusMapping.results(of: outcome, to: transaction)
         var json = JSONWriter(capacity: 64 + outcomes.count * 128)
         json.beginObject()
@@ -93,7 +100,7 @@ extension TransactionBody {
         }
         json.endArray()
         json.endObject()
-        return Document(.ok, contentType: .json, body: json.finishBytes())
+        return PreparedResponse(.ok, contentType: .json, body: json.finishBytes())
     }
 }
 
@@ -103,38 +110,42 @@ struct TransactionBody {
     /// is escaped.
     static let maximumLength = 8 << 20
 
-    private(set) var tests: [Transaction.Test] = []
+    private(set) var comparisons: [Transaction.Test] = []
     private(set) var then: [NamedOperation] = []
     private(set) var otherwise: [NamedOperation] = []
 
-    init(_ buffer: ByteBuffer, _ bounds: BodyBounds) throws(Problem) {
+    init(_ buffer: ByteBuffer, _ bodyLimits: BodyLimits) throws(Problem) {
         do {
             self = try buffer.withJSON { (json: inout JSONScanner) throws(JSONError) in
-                try TransactionBody(&json, bounds)
+                try TransactionBody(&json, bodyLimits)
             }
         } catch {
             throw .malformedJSON(error)
         }
     }
 
-    private init(_ json: inout JSONScanner, _ bounds: BodyBounds) throws(JSONError) {
+    private init(_ json: inout JSONScanner, _ bodyLimits: BodyLimits) throws(JSONError) {
         try json.object { (name, json) throws(JSONError) in
             switch name {
             case "if":
                 try json.array { (json) throws(JSONError) in
-                    guard tests.count < ServiceLimits.transactionOperations else {
-                        throw json.error("the list has more than \(ServiceLimits.transactionOperations) comparisons")
+                    guard comparisons.count < ServiceLimits.maximumTransactionOperations else {
+                        throw json.error(
+                            "the list has more than \(ServiceLimits.maximumTransactionOperations) comparisons")
                     }
-                    tests.append(try Self.test(&json))
+                    comparisons.append(try Self.parseComparison(&json))
                 }
-            case "then": then = try NamedOperation.list(&json, upTo: ServiceLimits.transactionOperations, bounds)
-            case "else": otherwise = try NamedOperation.list(&json, upTo: ServiceLimits.transactionOperations, bounds)
+            case "then":
+                then = try NamedOperation.parseList(&json, upTo: ServiceLimits.maximumTransactionOperations, bodyLimits)
+            case "else":
+                otherwise = try NamedOperation.parseList(
+                    &json, upTo: ServiceLimits.maximumTransactionOperations, bodyLimits)
             default: throw json.error("unknown field \"\(name)\"; expected if, then or else")
             }
         }
     }
 
-    private static func test(_ json: inout JSONScanner) throws(JSONError) -> Transaction.Test {
+    private static func parseComparison(_ json: inout JSONScanner) throws(JSONError) -> Transaction.Test {
         let start = json.offset
         var bytes: [UInt8]?
         var valueFields = ValueFields()
@@ -167,6 +178,6 @@ struct TransactionBody {
     }
 
     var transaction: Transaction {
-        Transaction(tests: tests, then: then.map(\.operation), otherwise: otherwise.map(\.operation))
+        Transaction(tests: comparisons, then: then.map(\.operation), otherwise: otherwise.map(\.operation))
     }
 }

@@ -34,7 +34,7 @@ struct ValueBody {
             }
             self = try ValueBody.parse(body)
         } else {
-            if type == nil { try ValueBody.requireType(of: body) }
+            if type == nil { try ValueBody.rejectUntypedJSON(in: body) }
             value = Array(body.readableBytesView)
             if let queryTTL { ttl = try ValueBody.parseTTL(queryTTL) }
         }
@@ -42,7 +42,7 @@ struct ValueBody {
 
     /// Rejects a body that looks like a JSON document with a `value` field. Call this for a request without a content
     /// type: many HTTP libraries send none by default, and storing the document's text is never intended.
-    private static func requireType(of body: ByteBuffer) throws(Problem) {
+    private static func rejectUntypedJSON(in body: ByteBuffer) throws(Problem) {
         guard body.readableBytesView.first(where: { $0 > 0x20 }) == UInt8(ascii: "{") else { return }
         do { _ = try parse(body) } catch { return }
         throw Problem(

@@ -16,7 +16,7 @@ internal import NIOCore
 /// - `heartbeat`: sent once a second, and sooner after changes. Its ID holds the client's position. Sending that ID as
 ///   `Last-Event-ID` to any node resumes the stream from there. Events after the last ID are repeated.
 struct WatchEndpoint {
-    private struct NoMemory: Error {}
+    private struct MemoryUnavailable: Error {}
 
     /// How long a stream waits for memory before it is closed. The client then resumes the stream.
     private static let memoryTimeout = Duration.seconds(2)
@@ -24,35 +24,37 @@ struct WatchEndpoint {
     let service: KeyService
 
     func respond(_ request: RequestContext) async throws -> Response {
-        try request.allow(.get, .head)
-        let query = try QueryParameters(request.query, known: ["prefix", "key", "values", "heartbeat"])
-        let heartbeat: Duration = .seconds(try query.integer("heartbeat", in: ServiceLimits.heartbeats) ?? 1)
+        try request.requireMethod(.get, .head)
+        let query = try QueryParameters(request.query, allowed: ["prefix", "key", "values", "heartbeat"])
+        let heartbeatInterval: Duration = .seconds(
+            try query.integer("heartbeat", in: ServiceLimits.heartbeatIntervalRange) ?? 1)
         // This option is a parameter of `Accept`, because older servers ignore unknown parameters there, whereas they
         // would reject an unknown query parameter.
         let reportsProgress: Bool = request.headers[.accept]?.contains("progress=true") == true
         let watch = try WatchEndpoint.parse(request, query)
         let admitted = try await service.watch(watch, as: request.grant, isStillGranted: request.isStillGranted)
         let encoder = WatchEventEncoder(
-            values: watch.values, reportsProgress: reportsProgress,
-            positions: WatchPositions(admitted.makeIDs(for: request.grant), heartbeat: heartbeat))
-        let shortcut: WatchShortcut? = request.streamOutlet.map { outlet in
-            WatchShortcut(on: outlet.loop) { report in
+            includesValues: watch.values, reportsProgress: reportsProgress,
+            positions: WatchPositionReporter(admitted.makeIDs(for: request.grant), heartbeatInterval: heartbeatInterval)
+        )
+        let fastPath: WatchFastPath? = request.directStreamWriter.map { outlet in
+            WatchFastPath(on: outlet.loop) { report in
                 guard outlet.isReady else { return false }
-                if let text = encoder.text(of: report) { outlet.write(text) }
+                if let text = encoder.encodeEvents(of: report) { outlet.write(text) }
                 return true
             }
         }
         return EventStreams.response { [lease = request.lease] writer in
             do {
-                try await admitted.run(shortcut: shortcut) { report in
+                try await admitted.run(fastPath: fastPath) { report in
                     let bytes = report.changes.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
-                    if bytes >= LargeWork.minimumBytes { try await Self.reserve(bytes, in: lease) }
-                    let text = await LargeWork.run(bytes: bytes) { encoder.text(of: report) }
+                    if bytes >= WorkOffloading.minimumBytes { try await Self.reserve(bytes, in: lease) }
+                    let text = await WorkOffloading.run(bytes: bytes) { encoder.encodeEvents(of: report) }
                     // The lease can be released, because the text counts against the connection until it has been sent.
-                    lease.settle(at: 0)
+                    lease.forceResize(to: 0)
                     if let text { try await writer.write(text) }
                 }
-            } catch is NoMemory {}
+            } catch is MemoryUnavailable {}
             if let text = encoder.finalEvent() { try await writer.write(text) }
         }
     }
@@ -64,7 +66,7 @@ struct WatchEndpoint {
             guard ContinuousClock.now < deadline else {
                 // Unlike `reserveIfFree`, `reserve` counts a failure as a rejection, so only the last attempt uses it.
                 if lease.reserve(bytes) { return }
-                throw NoMemory()
+                throw MemoryUnavailable()
             }
             try await Task.sleep(for: .milliseconds(20))
         }
@@ -72,13 +74,13 @@ struct WatchEndpoint {
 
     private static func parse(_ request: RequestContext, _ query: QueryParameters) throws(Problem) -> WatchRequest {
         let values = try query.boolean("values") ?? true
-        let after = try WatchPositions.cursor(request.headers[.lastEventID])
+        let after = try WatchPositionReporter.parseCursor(request.headers[.lastEventID])
         guard let key = query.bytes("key") else {
             return WatchRequest(prefix: query.bytes("prefix") ?? [], values: values, after: after)
         }
         guard query.bytes("prefix") == nil else {
             throw .badRequest("bad_parameter", "key cannot be combined with prefix; remove one of them")
         }
-        return WatchRequest(key: try KeyPath.key(key), values: values, after: after)
+        return WatchRequest(key: try KeyURLPath.key(key), values: values, after: after)
     }
 }

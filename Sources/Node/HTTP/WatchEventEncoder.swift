@@ -9,44 +9,44 @@ internal import Synchronization
 /// Encodes the server-sent events of one watch: the changes and, periodically, the position from which the client can
 /// resume.
 final class WatchEventEncoder: Sendable {
-    private let values: Bool
+    private let includesValues: Bool
     private let reportsProgress: Bool
     /// Decides when the stream reports its position. It needs a lock because both the stream's task and its fast path
-    /// (`WatchShortcut`) use it, one at a time.
-    private let positions: Mutex<WatchPositions>
+    /// (`WatchFastPath`) use it, one at a time.
+    private let positions: Mutex<WatchPositionReporter>
 
-    init(values: Bool, reportsProgress: Bool, positions: WatchPositions) {
-        self.values = values
+    init(includesValues: Bool, reportsProgress: Bool, positions: WatchPositionReporter) {
+        self.includesValues = includesValues
         self.reportsProgress = reportsProgress
         self.positions = Mutex(positions)
     }
 
     /// Encodes the events for a report; `nil` if there is nothing to send yet.
-    func text(of report: WatchReport) -> ByteBuffer? {
+    func encodeEvents(of report: WatchReport) -> ByteBuffer? {
         var text = ByteBuffer()
         for (index, change) in report.changes.enumerated() {
             text.writeEvent(
-                WatchEventEncoder.name(of: change.record),
+                WatchEventEncoder.eventName(of: change.record),
                 data: data(of: change, isLast: report.endsTransaction(at: index)))
         }
-        if let mark = positions.locked({ $0.mark(after: report) }) { write(mark, to: &text) }
+        if let event = positions.locked({ $0.positionEvent(after: report) }) { write(event, to: &text) }
         return text.readableBytes > 0 ? text : nil
     }
 
     /// The last event of the stream, with the final position, so that the client resumes without repeated events.
     func finalEvent() -> ByteBuffer? {
-        guard let mark = positions.locked({ $0.lastMark() }) else { return nil }
+        guard let event = positions.locked({ $0.finalPositionEvent() }) else { return nil }
         var text = ByteBuffer()
-        write(mark, to: &text)
+        write(event, to: &text)
         return text
     }
 
-    private func write(_ mark: WatchPositions.Mark, to text: inout ByteBuffer) {
-        let data: String = reportsProgress && mark.isBehind ? #"{"behind":true}"# : "{}"
-        text.writeEvent(mark.isReset ? "reset" : "heartbeat", id: mark.id, data: Array(data.utf8))
+    private func write(_ event: WatchPositionReporter.PositionEvent, to text: inout ByteBuffer) {
+        let data: String = reportsProgress && event.isBehind ? #"{"behind":true}"# : "{}"
+        text.writeEvent(event.isReset ? "reset" : "heartbeat", id: event.id, data: Array(data.utf8))
     }
 
-    private static func name(of record: Record) -> String {
+    private static func eventName(of record: Record) -> String {
         guard record.isTombstone else { return "put" }
         return record.expiresAt == 0 ? "delete" : "expire"
     }
@@ -56,7 +56,7 @@ final class WatchEventEncoder: Sendable {
         json.beginObject()
         json.name("key")
         json.string(utf8: change.key.bytes)
-        json.record(change.record, withValue: values)
+        json.record(change.record, withValue: includesValues)
         if let transaction = change.transaction {
             json.name("transaction")
             json.string(transaction.description)

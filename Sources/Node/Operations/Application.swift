@@ -12,13 +12,13 @@ package protocol PartitionApplication: AnyObject {
     /// The application may submit operations only in this method and in the completion of `ApplicationHost.offload`.
     func advance()
     /// Whether a planned leadership transfer should be delayed briefly, as of the last `advance`.
-    var delaysHandOver: Bool { get }
+    var delaysLeadershipTransfer: Bool { get }
     /// Called when the leadership has ended. Later operations are rejected.
     func stop()
 }
 
 /// Identifies a leadership that has ended, so that its successor can refer to it.
-package struct LeadershipEnd: Hashable, Sendable {
+package struct EndedLeadership: Hashable, Sendable {
     package let ballot: Ballot
     /// The epoch of the partition's membership.
     package let epoch: UInt64
@@ -32,7 +32,7 @@ package struct LeadershipEnd: Hashable, Sendable {
 package enum ApplicationReply: Hashable, Sendable {
     case response([UInt8])
     /// The request has had no effect, and never will.
-    case refused(Refusal)
+    case rejected(OperationRejection)
     /// The request may take effect now, later or never.
     case unknown
     /// The cluster level is too low. Nothing was sent.
@@ -42,7 +42,7 @@ package enum ApplicationReply: Hashable, Sendable {
 /// Reads a replica directly. The replica may be stale, so results must be confirmed by an operation.
 package protocol PartitionReader: AnyObject {
     /// The time of a monotonic clock. Unlike `ApplicationHost.now`, it advances within one iteration of the event loop.
-    var milliseconds: UInt64 { get }
+    var monotonicMilliseconds: UInt64 { get }
     /// Returns the records of the first elements of `keys`: at least one record, and further records up to a total of 4
     /// MiB. An unreadable record is `nil`.
     /// - Throws: if the node is stopping.
@@ -58,20 +58,21 @@ package protocol PartitionReader: AnyObject {
 package protocol ApplicationHost: AnyObject {
     /// The monotonic time of the event loop's current iteration, in milliseconds.
     var now: UInt64 { get }
-    var wall: UInt64 { get }
+    /// The wall-clock time of the event loop's current iteration, in milliseconds since 1970.
+    var wallMilliseconds: UInt64 { get }
     /// The reader for use on the event loop. It blocks on the backend, so avoid it while `areReadsSlow`.
     var reader: any PartitionReader { get }
     var areReadsSlow: Bool { get }
     /// The cluster level, as last known to this node.
-    var level: Int { get }
+    var clusterLevel: Int { get }
     /// Whether a node with a full disk still accepts a transaction whose only puts are `ReclaimNote`s, the small
     /// records in which an application lists the records that it has yet to delete.
-    var acceptsReclaimNotes: Bool { get }
+    var acceptsReclaimNotesWhenFull: Bool { get }
     /// Whether the write buffer is full and is being flushed to the backend, so that rejected writes will fit later.
     var isFlushingBacklog: Bool { get }
 
     /// Whether the key belongs to the partition.
-    func holds(_ key: Key) -> Bool
+    func ownsKey(_ key: Key) -> Bool
     /// Runs an operation under this leadership only. `completion` may be called before this returns.
     func submit(_ operation: Operation, completion: @escaping (Outcome) -> Void)
     /// Runs `work` on a worker thread, and then `completion` on the event loop, unless the node stops. Until
@@ -83,25 +84,25 @@ package protocol ApplicationHost: AnyObject {
     func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) -> () -> Void
 
     /// Suspends the expiry of the keys with this prefix, by stopping the clock against which they expire. This applies
-    /// to the application's own operations and to background expiry. The clock resumes after `releaseExpiry`, or after
+    /// to the application's own operations and to background expiry. The clock resumes after `resumeExpiry`, or after
     /// a few seconds.
-    func holdExpiry(of prefix: [UInt8])
-    func releaseExpiry(of prefix: [UInt8])
+    func suspendExpiry(of prefix: [UInt8])
+    func resumeExpiry(of prefix: [UInt8])
     /// Removes and returns the queued expirations of the keys that start with this hash tag: the keys that have expired
     /// under this node's leadership since the last call. `tag` includes the braces. Expirations are kept for a few
     /// seconds.
     func takeExpirations(tagged tag: [UInt8]) -> [Expiration]
     /// A counter that increases whenever the node drops an expiration for lack of memory, regardless of its tag.
-    var droppedExpirations: UInt64 { get }
+    var droppedExpirationCount: UInt64 { get }
 
     /// Whether the leader plans to step down. The leader rejects new operations, but may still cancel the plan and
     /// continue.
-    var isClosing: Bool { get }
+    var isSteppingDown: Bool { get }
     /// The identity of this leadership once it has ended. The property is set during `PartitionApplication.stop`,
     /// unless a key may still expire under this leadership.
-    var end: LeadershipEnd? { get }
+    var endedLeadership: EndedLeadership? { get }
     /// Whether this leadership is the direct successor of `end`: no other leader has committed anything in between, and
     /// this leader has kept all its expirations for the application. The result is `nil` while it depends on replicas
     /// that have not responded yet.
-    func directlyFollows(_ end: LeadershipEnd) -> Bool?
+    func directlyFollows(_ end: EndedLeadership) -> Bool?
 }

@@ -14,11 +14,11 @@ public struct BackupCursor: Hashable, Sendable {
 
     /// The cursor that starts a scan for a client with write permission. No scan has the ID `.zero`, so a leader of an
     /// older release replies `.lost`.
-    package static let writerStart = BackupCursor(scan: .zero, offset: 0)
+    package static let startForWriter = BackupCursor(scan: .zero, offset: 0)
 
-    /// The cursor that starts a scan for a read-only token. It is like `writerStart`, but its offset is a nonzero hash
-    /// that identifies the token.
-    package static func readerStart(token: String) -> BackupCursor {
+    /// The cursor that starts a scan for a read-only token. It is like `startForWriter`, but its offset is a nonzero
+    /// hash that identifies the token.
+    package static func startForReader(token: String) -> BackupCursor {
         BackupCursor(
             scan: .zero, offset: token.utf8.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 } | 1)
     }

@@ -3,9 +3,9 @@ import KVProtocols
 /// A record that its leader has replaced with a tombstone because it expired. The tombstone is committed.
 package struct Expiration: Hashable, Sendable {
     /// The memory limit for a queue of expirations. Further expirations are dropped.
-    package static let maximumBytes: Int = 32 << 20
+    package static let maximumQueueBytes: Int = 32 << 20
     private static let longKeyBytes: Int = 256
-    private static let valueBytes: Int = 65 << 10
+    private static let maximumValuePrefixBytes: Int = 65 << 10
 
     package let key: Key
     /// The expiry time, in milliseconds since 1970.
@@ -17,7 +17,8 @@ package struct Expiration: Hashable, Sendable {
     package init(key: Key, expiresAt: UInt64, value: @autoclosure () -> [UInt8]?) {
         self.key = key
         self.expiresAt = expiresAt
-        self.value = key.bytes.count > Self.longKeyBytes ? Array((value() ?? []).prefix(Self.valueBytes)) : []
+        self.value =
+            key.bytes.count > Self.longKeyBytes ? Array((value() ?? []).prefix(Self.maximumValuePrefixBytes)) : []
     }
 
     /// The approximate size of this expiration in memory.

@@ -18,7 +18,7 @@ public enum Operation: Hashable, Sendable {
 
     /// The lowest transfer rate that timeouts allow for. A large write crosses two links, which may be as slow as
     /// 10 Mbit/s.
-    package static let slowestBytesPerMillisecond = 500
+    package static let minimumBytesPerMillisecond = 500
 
     /// A special `expiresAt` for a put, which keeps the expiry of the replaced value, if any. Requires cluster level
     /// 10.
@@ -79,8 +79,8 @@ extension Condition {
         case .none: true
         case .present: version != nil
         case .absent: version == nil
-        case .version(let wanted): version.map(wanted.contains) ?? false
-        case .renewal(let wanted): version == wanted
+        case .version(let expectedVersions): version.map(expectedVersions.contains) ?? false
+        case .renewal(let expectedVersion): version == expectedVersion
         }
     }
 }
@@ -92,6 +92,7 @@ public enum Outcome: Hashable, Sendable {
     case value(Record)
     /// A get found nothing, or a conditional delete had nothing to delete.
     case absent
+    /// A barrier succeeded.
     case passed
     /// The write is durable on `acks` members, of which `required` were needed; `value` is the result of an increment.
     case written(Version, acks: Int, required: Int, value: Int64?)
@@ -103,7 +104,7 @@ public enum Outcome: Hashable, Sendable {
     /// Nothing was written: the value is not a decimal number, or the sum does not fit 64 bits.
     case notANumber(current: Version)
     /// Nothing was or will be written; the operation may be retried elsewhere or later.
-    case refused(Refusal)
+    case rejected(OperationRejection)
     /// The write may take effect now, later or never. The system never retries it.
     case unknown(acked: Int, required: Int)
 }
@@ -128,7 +129,7 @@ extension Outcome {
 }
 
 /// The reason why an operation was rejected before anything was proposed.
-public enum Refusal: Hashable, Sendable {
+public enum OperationRejection: Hashable, Sendable {
     /// This member is not the leader. `leader` is the node that it believes to be the leader.
     case notLeader(leader: NodeID?)
     /// An election or a membership change is in progress on this member, and will finish soon.

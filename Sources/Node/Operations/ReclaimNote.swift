@@ -7,8 +7,9 @@ public enum ReclaimNote {
     private static let maximumBytes: Int = 1 << 10
     /// The size limit of the note named `!root`, which can have one bit for each write of the largest request.
     private static let maximumRootBytes: Int = 64 << 10
-    private static let maximumPauseBytes: Int = 64
+    private static let maximumPauseMarkerBytes: Int = 64
 
+    /// Whether a record with this key and value is a reclaim note.
     public static func matches(_ key: Key, _ value: [UInt8]) -> Bool {
         guard key.bytes.first == UInt8(ascii: "{"), value.count <= maximumRootBytes else { return false }
         let name: ArraySlice<UInt8> = key.bytes.drop { $0 != UInt8(ascii: "}") }
@@ -17,8 +18,9 @@ public enum ReclaimNote {
 
     /// Whether the record could be the marker with which a restore pauses an application before deleting the
     /// application's records.
-    package static func isPause(_ key: Key, _ value: [UInt8]) -> Bool {
-        value.count <= maximumPauseBytes && matches(key, value) && key.bytes.suffix(6).elementsEqual("}!root".utf8)
+    package static func isPauseMarker(_ key: Key, _ value: [UInt8]) -> Bool {
+        value.count <= maximumPauseMarkerBytes && matches(key, value)
+            && key.bytes.suffix(6).elementsEqual("}!root".utf8)
     }
 }
 

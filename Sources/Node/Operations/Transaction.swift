@@ -55,7 +55,7 @@ public struct Transaction: Hashable, Sendable {
         self.then = then
         self.otherwise = otherwise
         var (inputs, overwritten): (Set<Key>, [Key]) = (Set(tests.lazy.map(\.key)), [])
-        func note(_ operation: Operation) {
+        func classifyKey(_ operation: Operation) {
             if case .put(let key, _, let expiresAt, .none) = operation, expiresAt != Operation.keptExpiry {
                 if overwritten.isEmpty { overwritten.reserveCapacity(then.count + otherwise.count) }
                 overwritten.append(key)
@@ -63,12 +63,12 @@ public struct Transaction: Hashable, Sendable {
                 inputs.insert(key)
             }
         }
-        for operation in then { note(operation) }
-        for operation in otherwise { note(operation) }
+        for operation in then { classifyKey(operation) }
+        for operation in otherwise { classifyKey(operation) }
         inputKeys = inputs.sorted()
         inputs.reserveCapacity(inputs.count + overwritten.count)
-        let others: [Key] = overwritten.filter { inputs.insert($0).inserted }
-        keys = others.isEmpty ? inputKeys : (inputKeys + others).sorted()
+        let overwrittenOnly: [Key] = overwritten.filter { inputs.insert($0).inserted }
+        keys = overwrittenOnly.isEmpty ? inputKeys : (inputKeys + overwrittenOnly).sorted()
     }
 
     /// Whether either branch writes.

@@ -3,19 +3,19 @@ import KVProtocols
 /// The state of a partition's leader, from its election until it steps down. This state is in memory only, and the next
 /// leader can reconstruct all of it.
 ///
-/// The leader's rules are in the files `Leadership+…`. `received` dispatches each response to its rule, and `tick` does
-/// the work that depends on time.
+/// The leader's rules are in the files `Leadership+…`. `handleResponse` dispatches each response to its rule, and
+/// `tick` does the work that depends on time.
 struct Leadership: Sendable {
     let ballot: Ballot
-    let since: UInt64
+    let electedAt: UInt64
     /// This node's bit in an `Electorate.Set`.
     let ownBit: Electorate.Set
     /// The plan to step down as soon as nothing is in flight; `nil` if there is no such plan.
-    var closing: Closing?
-    /// Whether the planned step-down waits for its deadline; see `PartitionMachine.delayClosing`.
-    var isClosingDelayed = false
+    var plannedStepDown: PlannedStepDown?
+    /// Whether the planned step-down waits for its deadline; see `PartitionMachine.delayStepDown`.
+    var isStepDownDelayed = false
     /// Whether, since the last tick, the leader has had to postpone a write of its sync for lack of disk space; see
-    /// `ReplicaState.mustPostpone`.
+    /// `ReplicaState.mustPostponeWrites`.
     var lacksDiskSpaceForSync = false
     /// The confirmation round that shows which members could take over from this node, and when it was requested.
     var successorPoll: (round: UInt64, at: UInt64)?
@@ -25,8 +25,8 @@ struct Leadership: Sendable {
     /// them.
     var expirations: [UInt64: Expiration] = [:]
     var waiters = WaitingOperations()
-    var reservation = KeyReservation()
-    var confirmation: Confirmation
+    var keyReservation = KeyReservation()
+    var confirmation: ConfirmationRounds
     var routing = RoundRouting()
 
     // The state for learning each key's chosen record.
@@ -42,7 +42,7 @@ struct Leadership: Sendable {
     // The progress of the other members.
     var peers: [PeerProgress]
     var repair: Repair?
-    var comparedAt: UInt64
+    var digestsComparedAt: UInt64
     var localDiskWait = LocalDiskWait()
     var commitDelay = CommitDelay()
 
@@ -53,36 +53,36 @@ struct Leadership: Sendable {
     /// An upper bound for the versions of all purged tombstones.
     var purgedUpTo: Version
     var tombstonesQueriedAt: UInt64
-    var search = TombstoneSearch()
+    var tombstoneSearch = TombstoneSearch()
 
     /// The change log, which exists while the partition is being watched.
-    var log: ChangeLog?
+    var changeLog: ChangeLog?
 
     /// Creates a leader from the promises of a read quorum, each with that member's digest.
     init(_ candidacy: Candidacy, of replica: ReplicaState, in turn: Turn<some ReplicaStore>) {
-        let members = replica.electorate.nodes.count
+        let memberCount = replica.electorate.nodes.count
         ballot = candidacy.ballot
         ownBit = replica.ownBit
         purgedUpTo = Version(ballot: candidacy.ballot, sequence: 0)
         digestAtElection =
-            replica.electorate.index(of: replica.me).flatMap { candidacy.digests[$0] } ?? turn.store.digest
-        since = turn.now
-        confirmation = Confirmation(members: members, now: turn.now)
-        peers = [PeerProgress](repeating: PeerProgress(), count: members)
+            replica.electorate.index(of: replica.localNode).flatMap { candidacy.digests[$0] } ?? turn.store.digest
+        electedAt = turn.now
+        confirmation = ConfirmationRounds(members: memberCount, now: turn.now)
+        peers = [PeerProgress](repeating: PeerProgress(), count: memberCount)
         tombstonesQueriedAt = turn.now
-        comparedAt = turn.now
-        transactions.maximumBytes = replica.settings.transactionBytes
+        digestsComparedAt = turn.now
+        transactions.maximumBytes = replica.settings.maximumTransactionBytes
         for (index, digest) in candidacy.digests {
-            peers[index].promised(digest, differing: digestAtElection.differing(from: digest))
+            peers[index].recordPromise(digest, differing: digestAtElection.differing(from: digest))
         }
     }
 
     /// A planned end of this leadership, which takes effect as soon as nothing is in flight.
-    struct Closing: Sendable {
+    struct PlannedStepDown: Sendable {
         enum Reason: Sendable {
-            case membership(Membership)
-            case ballot
-            case handOver(NodeID)
+            case membershipChange(Membership)
+            case reelection
+            case transfer(NodeID)
         }
 
         var reason: Reason
@@ -91,58 +91,58 @@ struct Leadership: Sendable {
 
     /// Whether this leader plans to step down and all its proposals are chosen. A drained leader sends no further
     /// messages.
-    var isDrained: Bool { closing != nil && proposals.unchosen == 0 }
+    var isDrained: Bool { plannedStepDown != nil && proposals.unchosenCount == 0 }
 
-    var isComplete: Bool { knownKeys.isComplete }
+    var knowsAllKeys: Bool { knownKeys.isComplete }
 
     // MARK: - Events
 
     /// Handles a response from a member that accepts this leader's ballot.
-    mutating func received(
+    mutating func handleResponse(
         _ response: Message, by index: Int, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         switch response {
         case .accepted(let sequence):
-            peers[index].votes.note(sequence, now: turn.now)
-            accepted(sequence, by: index, of: &replica, in: &turn)
+            peers[index].votes.recordResponse(sequence, now: turn.now)
+            handleAccepted(sequence, by: index, of: &replica, in: &turn)
         case .applied(let sequences):
             for sequence in sequences.clamped(to: proposals.retained) {
-                peers[index].votes.note(sequence, now: turn.now)
-                accepted(sequence, by: index, of: &replica, in: &turn)
+                peers[index].votes.recordResponse(sequence, now: turn.now)
+                handleAccepted(sequence, by: index, of: &replica, in: &turn)
             }
         case .confirmed(let round):
-            confirmed(round, isVerified: false, by: index, of: &replica, in: &turn)
+            handleConfirmation(round, isVerified: false, by: index, of: &replica, in: &turn)
         case .verified(let round):
             replica.claims.confirm(round)
-            confirmed(round, isVerified: true, by: index, of: &replica, in: &turn)
+            handleConfirmation(round, isVerified: true, by: index, of: &replica, in: &turn)
         case .known(let round, let key, let record):
-            queryResponded(round, key, record, by: index, of: &replica, in: &turn)
+            handleQueryResponse(round, key, record, by: index, of: &replica, in: &turn)
         case .copied(let key, let version):
-            copied(key, version, by: index, of: &replica, in: &turn)
+            handleCopied(key, version, by: index, of: &replica, in: &turn)
             // If the copy is this leader's own write, the acknowledgement also counts for the write's proposal, which
             // is still in flight to that member.
-            if version.ballot == ballot { accepted(version.sequence, by: index, of: &replica, in: &turn) }
+            if version.ballot == ballot { handleAccepted(version.sequence, by: index, of: &replica, in: &turn) }
         case .copiedAll(let round):
-            peers[index].resendWindow.responded()
-            guard let copied = repaired(round, by: index, now: turn.now) else { return }
+            peers[index].resendWindow.recordResponse()
+            guard let copied = acknowledgeCopies(round, by: index, now: turn.now) else { return }
             for entry in copied where entry.version.ballot == ballot {
-                accepted(entry.version.sequence, by: index, of: &replica, in: &turn)
+                handleAccepted(entry.version.sequence, by: index, of: &replica, in: &turn)
             }
             if !isDrained { continueRepair(of: &replica, in: &turn) }
         case .walked(let round, let page):
             if sync?.round == round {
-                walked(page, by: index, of: &replica, in: &turn)
+                handleSyncPage(page, by: index, of: &replica, in: &turn)
             } else {
-                walkedForRepair(round, page, by: index, of: &replica, in: &turn)
+                handleRepairPage(round, page, by: index, of: &replica, in: &turn)
             }
         case .recentVersionsFound(let round, let response):
             if sync?.round == round {
-                recentVersionsFound(response, by: index, of: &replica, in: &turn)
+                handleRecentVersions(response, by: index, of: &replica, in: &turn)
             } else {
-                repairVersionsFound(round, response, by: index, of: &replica, in: &turn)
+                handleRepairVersions(round, response, by: index, of: &replica, in: &turn)
             }
         case .digested(let round, let digest):
-            digested(round, digest, by: index, store: turn.store)
+            handleDigest(round, digest, by: index, store: turn.store)
         case .tombstoneHeld(let key, let version, let holds):
             if holds { tombstones.confirm(key, version, by: Electorate.bit(at: index)) }
         default:
@@ -152,9 +152,9 @@ struct Leadership: Sendable {
 
     /// Resends requests that have no response, and does a bounded amount of background work.
     mutating func tick(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        if confirmation.isDue(now: turn.now, interval: replica.settings.heartbeatInterval) {
-            confirmation.request()
-            sendConfirmIfWanted(of: &replica, in: &turn)
+        if confirmation.isHeartbeatDue(now: turn.now, interval: replica.settings.heartbeatInterval) {
+            confirmation.requestRound()
+            sendConfirmIfRequested(of: &replica, in: &turn)
         }
         trimProposals(of: replica, now: turn.now)
         resendProposals(of: &replica, in: &turn)
@@ -164,44 +164,51 @@ struct Leadership: Sendable {
         requestPromises(of: &replica, in: &turn)
         measureLocalDiskWait(now: turn.now)
         commitDelay.tick(firstUncommitted: proposals.firstUnchosen, next: proposals.next, now: turn.now)
-        tickKeys(of: &replica, in: &turn)
+        resendQueriesAndCopies(of: &replica, in: &turn)
         tickSync(of: &replica, in: &turn)
         startSyncIfPossible(of: &replica, in: &turn)
         tickRepair(of: &replica, in: &turn)
         tickTombstoneSearch(of: &replica, in: &turn)
         purgeDueTombstones(of: &replica, in: &turn)
         transferLeadershipIfUnfit(of: &replica, now: turn.now)
-        forgetLogIfUnwatched(now: turn.now)
+        dropLogIfUnwatched(now: turn.now)
     }
 
     /// Continues the work that waited for prefetched reads. The next tick would do the same, only later.
     mutating func resumeReads(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        guard closing == nil else { return }
+        guard plannedStepDown == nil else { return }
         wake(.nextTick, of: &replica, in: &turn)
         for key in queries.compactMap({ $0.value.hasOwnResponse ? nil : $0.key }).sorted().prefix(256) {
             respondToOwnQuery(key, of: &replica, in: &turn)
         }
-        if sync?.isWalking == true, sync?.isWalked == false { requestPages(among: ownBit, of: &replica, in: &turn) }
+        if sync?.isWalking == true, sync?.isWalkFinished == false {
+            requestPages(among: ownBit, of: &replica, in: &turn)
+        }
         continueRepair(of: &replica, in: &turn)
     }
 
     /// Handles the closing of the connection to a member.
-    mutating func lost(_ node: NodeID, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        if let refusal = replica.quorumRejection(isWrite: false) { rejectWaiting(refusal, in: &turn) }
+    mutating func handleDisconnect(
+        _ node: NodeID, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
+    ) {
+        if let rejection = replica.quorumRejection(isWrite: false) { rejectWaiting(rejection, in: &turn) }
         sendWithheldRounds(of: &replica, in: &turn)
         restartSync(without: node, of: &replica, in: &turn)
     }
 
     /// Responds to every unfinished operation: with `unknown` if anything was proposed for the operation, and otherwise
-    /// with `refusal`.
-    func end(_ refusal: Refusal, electorate: Electorate, in turn: inout Turn<some ReplicaStore>) {
+    /// with `rejection`.
+    func failPendingOperations(
+        _ rejection: OperationRejection, electorate: Electorate, in turn: inout Turn<some ReplicaStore>
+    ) {
         for sequence in proposals.retained where !proposals.isChosen(sequence) {
             let proposal = proposals[sequence]
             guard let id = proposal.operation else { continue }
-            turn.respond(id, .unknown(acked: electorate.count(proposal.acks), required: electorate.writeQuorum))
+            turn.respond(
+                id, .unknown(acked: electorate.memberCount(proposal.acks), required: electorate.writeQuorumSize))
         }
-        endTransactions(refusal, electorate: electorate, in: &turn)
-        for id in waiters.ids { turn.respond(id, .refused(refusal)) }
+        failPendingTransactions(rejection, electorate: electorate, in: &turn)
+        for id in waiters.ids { turn.respond(id, .rejected(rejection)) }
     }
 
     // MARK: - Invariants
@@ -217,12 +224,12 @@ struct Leadership: Sendable {
         check.include(transactions.checkInvariants(proposals: proposals))
         check.include(
             waiters.checkInvariants(confirmation: confirmation, unchosen: proposals.firstUnchosen..<proposals.next))
-        check.require(!isComplete || sync == nil, else: "a sync is running although every key is known")
-        check.require(isComplete || repair == nil, else: "a repair is running before every key is known")
-        if let owner = reservation.owner {
+        check.require(!knowsAllKeys || sync == nil, else: "a sync is running although every key is known")
+        check.require(knowsAllKeys || repair == nil, else: "a repair is running before every key is known")
+        if let owner = keyReservation.owner {
             check.require(waiters.ids.contains(owner), else: "operation \(owner) reserves keys but is not waiting")
         }
-        if let next = log?.next {
+        if let next = changeLog?.nextSequence {
             check.require(next >= proposals.retained.lowerBound, else: "a proposal was trimmed before it was logged")
             check.require(next <= proposals.firstUnchosen, else: "the change log contains an unchosen proposal")
         }

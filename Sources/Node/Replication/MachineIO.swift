@@ -76,7 +76,7 @@ public struct Turn<Store: ReplicaStore> {
     mutating func respond(_ operation: UInt64, _ outcome: Outcome) {
         if outcome.isLargeRead {
             // The total size is limited, because one confirmation can release thousands of reads in one step.
-            guard output.readBytes < Output.maximumReadBytes else { return respond(operation, .refused(.overloaded)) }
+            guard output.readBytes < Output.maximumReadBytes else { return respond(operation, .rejected(.overloaded)) }
             output.readBytes += outcome.valueBytes
         }
         output.replies.append(Output.Reply(id: operation, outcome: outcome))
@@ -163,7 +163,7 @@ public struct MachineSettings: Hashable, Sendable {
     public var claimKeys: Int = 1_024
     /// The size limit of the transactions in flight, in bytes. At the limit, further transactions wait, because one
     /// transaction record lists all transactions in flight.
-    package var transactionBytes = 4 << 20
+    package var maximumTransactionBytes = 4 << 20
 
     public init() {}
 

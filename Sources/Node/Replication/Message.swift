@@ -65,13 +65,16 @@ public enum Message: Hashable, Sendable {
     case verified(round: UInt64)
     /// Requests the member's record of this key.
     case query(round: UInt64, Key)
+    /// The response to `query`: the member's record, or `nil` if it has none.
     case known(round: UInt64, Key, Record?)
     /// Requests the member's current digest.
     case digest(round: UInt64)
+    /// The response to `digest`.
     case digested(round: UInt64, PartitionDigest)
     /// Requests one page of a walk: the member's versions of the keys after `after` in these digest buckets (bit i is
     /// bucket i).
     case walk(round: UInt64, buckets: UInt64, after: Key?)
+    /// The response to `walk`.
     case walked(round: UInt64, WalkPage)
     /// Requests the member's versions of `keys`, and of the keys that it changed most recently in these buckets. With
     /// `asPromised`, the member reports the versions that it had when it promised the header's ballot.

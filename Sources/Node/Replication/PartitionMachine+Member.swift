@@ -4,7 +4,7 @@ import KVProtocols
 /// and 9.
 extension PartitionMachine {
     /// The amount by which one message can raise `counterCeiling`.
-    private static let counterStep: UInt64 = 1 << 20
+    private static let counterCeilingStep: UInt64 = 1 << 20
 
     /// Whether the message's ballot counter and epochs are low enough to accept. Accepting a counter just below
     /// `CounterRange.limit` would leave no next value, so counters are limited by `counterCeiling`. A message above the
@@ -25,8 +25,8 @@ extension PartitionMachine {
         }
         guard largest > counterCeiling else { return true }
         guard largest < CounterRange.limit else { return false }
-        let known = max(highestSeenCounter, replica.state.membership.epoch, replica.state.purgeEpoch)
-        counterCeiling = min(max(counterCeiling, known) + Self.counterStep, CounterRange.limit - 1)
+        let highestSeen = max(highestSeenCounter, replica.state.membership.epoch, replica.state.purgeEpoch)
+        counterCeiling = min(max(counterCeiling, highestSeen) + Self.counterCeilingStep, CounterRange.limit - 1)
         return largest <= counterCeiling
     }
 
@@ -38,27 +38,27 @@ extension PartitionMachine {
         switch message {
         // Messages from a candidate.
         case .preVote(let membership, let isForced):
-            preVoteRequested(membership, header, from: from, isForced: isForced, in: &turn)
+            handlePreVoteRequest(membership, header, from: from, isForced: isForced, in: &turn)
         case .prepare(let membership, let isForced):
-            promiseRequested(membership, header, from: from, isForced: isForced, in: &turn)
+            handlePromiseRequest(membership, header, from: from, isForced: isForced, in: &turn)
         // Messages from a leader.
         case .accept, .register, .apply, .copy, .copyAll, .confirm, .verify, .query, .digest, .walk, .recentVersions,
             .tombstone, .purge:
-            guard admits(header, from: from, in: &turn) else { return }
+            guard passesFences(header, from: from, in: &turn) else { return }
             replica.logTransfer.follow(header.ballot)
             recordContact(leader: from, in: &turn)
             handleLeaderRequest(message, header, in: &turn)
         case .handOver:
-            handedOver(header, from: from, in: &turn)
+            handleLeadershipOffer(header, from: from, in: &turn)
         case .resigned:
             if leader == from, leadership == nil, header.ballot >= replica.state.promised {
                 leader = nil
                 turn.output.statusChanged = true
-                scheduleElection(now: turn.now, first: true)
+                scheduleElection(now: turn.now, isFirstAttempt: true)
             }
         // Messages from any node.
         case .wishToLead:
-            leadershipRequested(header, from: from, in: &turn)
+            handleLeadershipRequest(header, from: from, in: &turn)
         case .install(let membership):
             if leadership == nil, from == leader || header.ballot > replica.state.promised {
                 // The leader has already adopted this membership.
@@ -68,13 +68,13 @@ extension PartitionMachine {
             }
         // Responses to a candidate or a leader.
         case .preVoteGranted:
-            preVoteGranted(by: from, header, in: &turn)
+            handlePreVoteGrant(by: from, header, in: &turn)
         case .predecessor(let followed, let history):
             guard header.epoch == replica.state.membership.epoch else { return }
             replica.logTransfer.receive(followed, history, from: from, for: header.ballot)
             leadership?.inheritLog(of: &replica)
         case .rejected(let rejection):
-            rejected(rejection, by: from, header, in: &turn)
+            handleRejection(rejection, by: from, header, in: &turn)
         case .promised, .accepted, .applied, .copied, .copiedAll, .confirmed, .verified, .known, .digested, .walked,
             .recentVersionsFound,
             .tombstoneHeld:
@@ -82,17 +82,17 @@ extension PartitionMachine {
                 return
             }
             if case .promised(let digest, let register) = message {
-                return promised(digest, register, by: index, header, in: &turn)
+                return handlePromise(digest, register, by: index, header, in: &turn)
             }
             guard leadership?.ballot == header.ballot else { return }
-            leadership?.received(message, by: index, of: &replica, in: &turn)
-            if leadership?.isDrained == true { closeIfDrained(in: &turn) }
+            leadership?.handleResponse(message, by: index, of: &replica, in: &turn)
+            if leadership?.isDrained == true { stepDownIfDrained(in: &turn) }
         }
     }
 
     /// Whether the message passes this member's fences. If not, the member responds with its own state. A higher ballot
     /// or purge epoch is saved, and the caller's response must wait until that is durable.
-    private mutating func admits(
+    private mutating func passesFences(
         _ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>
     ) -> Bool {
         // A ballot contains its owner's node ID, and no other node may use the ballot.
@@ -118,7 +118,7 @@ extension PartitionMachine {
             return true
         }
         if header.ballot > replica.state.promised {
-            if from != replica.me { stepDown(in: &turn) }
+            if from != replica.localNode { stepDown(in: &turn) }
             replica.promise(header.ballot, store: turn.store)
         }
         replica.state.purgeEpoch = header.purgeEpoch
@@ -127,11 +127,11 @@ extension PartitionMachine {
     }
 
     private mutating func recordContact(leader from: NodeID, in turn: inout Turn<some ReplicaStore>) {
-        guard from != replica.me else { return }
-        (lastLeaderContactAt, expiredCandidacies) = (turn.now, 0)
+        guard from != replica.localNode else { return }
+        (lastLeaderContactAt, timedOutCandidacyCount) = (turn.now, 0)
         if candidacy?.phase == .preVoting { candidacy = nil }
         let timeout = replica.settings.electionTimeout
-        electionAt = turn.now + timeout + random.below(timeout / 2)
+        nextElectionAt = turn.now + timeout + random.below(timeout / 2)
         if leader != from {
             leader = from
             leadershipRequestedAt = turn.now
@@ -156,7 +156,7 @@ extension PartitionMachine {
             guard register.version.ballot == header.ballot else { return }
             switch turn.store.register {
             case .unreadable: return
-            case .found(let held) where held.version >= register.version: break
+            case .found(let stored) where stored.version >= register.version: break
             case .found, .absent, .corrupt: replica.save(register, store: &turn.store)
             }
             turn.sendWhenDurable(.accepted(sequence: register.version.sequence), to: leader, header)
@@ -168,16 +168,16 @@ extension PartitionMachine {
             guard replica.storeIfNewer(key, record, store: &turn.store) else { return }
             turn.sendWhenDurable(.copied(key, record.version), to: leader, header)
         case .copyAll(let round, let records):
-            var holdsAll = true
+            var hasStoredAll = true
             for entry in records where !replica.storeIfNewer(entry.key, entry.record, store: &turn.store) {
-                holdsAll = false
+                hasStoredAll = false
             }
-            if holdsAll { turn.sendWhenDurable(.copiedAll(round: round), to: leader, header) }
+            if hasStoredAll { turn.sendWhenDurable(.copiedAll(round: round), to: leader, header) }
         case .confirm(let round):
-            confirm(.confirmed(round: round), header, in: &turn)
+            sendConfirmation(.confirmed(round: round), header, in: &turn)
         case .verify(let round, let claim):
             let agrees = replica.confirms(claim, store: turn.store)
-            confirm(agrees ? .verified(round: round) : .confirmed(round: round), header, in: &turn)
+            sendConfirmation(agrees ? .verified(round: round) : .confirmed(round: round), header, in: &turn)
         case .query(let round, let key):
             switch replica.attestedRecord(of: key, store: turn.store) {
             case .found(let record): turn.sendWhenDurable(.known(round: round, key, record), to: leader, header)
@@ -200,7 +200,7 @@ extension PartitionMachine {
             let holds = replica.mayPurge(key, version, store: turn.store)
             turn.sendWhenDurable(.tombstoneHeld(key, version, holds: holds), to: leader, header)
         case .purge(let key, let version):
-            if turn.store.holds(key, version) { replica.purge(key, replacing: version, store: &turn.store) }
+            if turn.store.hasTombstone(key, version) { replica.purge(key, replacing: version, store: &turn.store) }
         default:
             break
         }
@@ -208,7 +208,7 @@ extension PartitionMachine {
 
     /// Sends a confirmation. A confirmation is not a vote for any record, so it waits only until the member's promise
     /// is durable.
-    private func confirm(_ response: Message, _ header: Header, in turn: inout Turn<some ReplicaStore>) {
+    private func sendConfirmation(_ response: Message, _ header: Header, in turn: inout Turn<some ReplicaStore>) {
         if turn.store.isStateDurable {
             turn.send(response, to: header.ballot.node, header)
         } else {
@@ -218,7 +218,7 @@ extension PartitionMachine {
 
     // MARK: - Responding to candidates
 
-    private mutating func preVoteRequested(
+    private mutating func handlePreVoteRequest(
         _ membership: Membership, _ header: Header, from: NodeID, isForced: Bool,
         in turn: inout Turn<some ReplicaStore>
     ) {
@@ -236,7 +236,7 @@ extension PartitionMachine {
         turn.send(.preVoteGranted, to: from, header)
     }
 
-    private mutating func promiseRequested(
+    private mutating func handlePromiseRequest(
         _ membership: Membership, _ header: Header, from: NodeID, isForced: Bool,
         in turn: inout Turn<some ReplicaStore>
     ) {
@@ -244,11 +244,11 @@ extension PartitionMachine {
         if header.ballot > replica.state.promised, !isForced, hasLiveLeader(besides: from, now: turn.now) {
             return replica.reject(.leaderAlive, to: from, header, in: &turn)
         }
-        guard admits(header, from: from, in: &turn) else { return }
+        guard passesFences(header, from: from, in: &turn) else { return }
         // The sender may already be the leader: a leader requests promises for its current ballot from the members that
         // missed the election.
         let timeout = replica.settings.electionTimeout
-        electionAt = max(electionAt, turn.now + timeout / 2 + random.below(timeout / 2))
+        nextElectionAt = max(nextElectionAt, turn.now + timeout / 2 + random.below(timeout / 2))
         turn.sendWhenDurable(
             .promised(replica.digestAtPromise(store: turn.store), turn.store.register), to: from, header)
         if let register = turn.store.register.value, register.isLarge {
@@ -256,7 +256,7 @@ extension PartitionMachine {
             turn.send(.preVoteGranted, to: from, header)
         }
         guard transfersLogs else { return }
-        turn.sendWhenDurable(replica.logTransfer.report(under: replica.state.membership), to: from, header)
+        turn.sendWhenDurable(replica.logTransfer.predecessorMessage(under: replica.state.membership), to: from, header)
     }
 
     /// Whether there was recent contact with a leader other than the candidate, and the connection to that leader is
@@ -264,7 +264,7 @@ extension PartitionMachine {
     func hasLiveLeader(besides candidate: NodeID, now: UInt64) -> Bool {
         let timeout = replica.settings.electionTimeout / 2
         if let leadership { return now < leadership.confirmation.confirmedAt + timeout }
-        guard let leader, leader != candidate, !replica.lost.contains(leader) else { return false }
+        guard let leader, leader != candidate, !replica.disconnectedPeers.contains(leader) else { return false }
         return now < lastLeaderContactAt + timeout
     }
 }

@@ -12,22 +12,22 @@ extension PartitionMachine {
     /// Whether the records were found to differ from the digest. Only a wipe or an accepted data loss ends a
     /// quarantine.
     public var isQuarantined: Bool { replica.integrity.isQuarantined }
-    public var integrityWork: IntegrityWork { replica.integrity.work }
+    public var integrityWork: IntegrityWork { replica.integrity.pendingWork }
     /// How often the versions that a leader sent for verification differed from this replica's versions, although both
     /// replicas were given the same records.
-    public var mismatches: UInt64 { replica.mismatches }
+    public var mismatches: UInt64 { replica.claimMismatchCount }
 
     /// The ballot under which this machine leads; `nil` when it does not.
     public var leadingBallot: Ballot? { leadership?.ballot }
 
     /// Whether this leader has completed its sync: it knows every key's record, and each of these records is chosen in
     /// every active member set.
-    public var isSynced: Bool { leadership.map { $0.isComplete && $0.transactions.isSettled } ?? false }
+    public var isSynced: Bool { leadership.map { $0.knowsAllKeys && $0.transactions.isTakeoverComplete } ?? false }
 
     /// Whether this leader cannot serve any request, because too few members are reachable to determine the keys'
     /// chosen records.
     public var lacksQuorumToSync: Bool {
-        leadership?.isComplete == false && replica.quorumRejection(isWrite: true) != nil
+        leadership?.knowsAllKeys == false && replica.quorumRejection(isWrite: true) != nil
     }
 
     /// Whether this leader is repairing a member that has responded since this time.
@@ -49,7 +49,7 @@ extension PartitionMachine {
         guard let leadership else { return [] }
         let electorate = replica.electorate
         var upToDateMembers =
-            leadership.upToDateMembers(everyone: electorate.everyone, timeout: 2 * replica.settings.retransmit)
+            leadership.upToDateMembers(allMembers: electorate.allNodes, timeout: 2 * replica.settings.retransmit)
             & replica.reachable
         if isQuarantined || replica.state.membership.isShrinking && replica.integrity.isCheckAwaited {
             upToDateMembers &= ~replica.ownBit
@@ -62,12 +62,14 @@ extension PartitionMachine {
 
     /// The members that this leader is waiting for: those that have not voted for its oldest uncommitted proposal or,
     /// if there is no such proposal, those that have not responded to the latest confirmation round.
-    package var awaited: [NodeID] {
+    package var awaitedMembers: [NodeID] {
         guard let leadership else { return [] }
         let proposals: Proposals = leadership.proposals
         // No member has seen a transaction's writes while its transaction record is uncommitted.
         let oldest: UInt64 =
-            (proposals.firstUnchosen..<proposals.next).first { !proposals.isChosen($0) && proposals[$0].part != .held }
+            (proposals.firstUnchosen..<proposals.next).first {
+                !proposals.isChosen($0) && proposals[$0].transactionRole != .held
+            }
             ?? proposals.next
         return replica.electorate.nodes.enumerated().filter { index, _ in
             oldest < proposals.next
@@ -80,10 +82,10 @@ extension PartitionMachine {
     /// sync or for the repair of a member; `nil` if there is none. O(1).
     public var walk: WalkPosition? {
         if let sync = leadership?.sync {
-            return WalkPosition(buckets: sync.walking, after: sync.after, isFinished: sync.isWalked)
+            return WalkPosition(buckets: sync.bucketsToWalk, after: sync.walkPosition, isFinished: sync.isWalkFinished)
         }
         return leadership?.repair.map { repair in
-            WalkPosition(buckets: repair.walking, after: repair.after, isFinished: repair.isWalked)
+            WalkPosition(buckets: repair.bucketsToWalk, after: repair.walkPosition, isFinished: repair.isWalkFinished)
         }
     }
 
@@ -124,5 +126,7 @@ public struct WalkPosition: Hashable, Sendable {
 }
 
 extension Leadership {
-    fileprivate var awaitsTurnEnd: Bool { mutating get { confirmation.isWanted || reservation.hasReleased } }
+    fileprivate var awaitsTurnEnd: Bool {
+        mutating get { confirmation.isRoundRequested || keyReservation.hasReleasedKeys }
+    }
 }

@@ -15,18 +15,18 @@ public struct PartitionMachine: Sendable {
     /// The state of the candidacy, while this node tries to become leader.
     var candidacy: Candidacy?
     /// How many of this node's candidacies have timed out waiting for promises since it last knew a leader.
-    var expiredCandidacies: Int = 0
+    var timedOutCandidacyCount: Int = 0
     /// The lowest membership epoch that this machine accepts; see `Input.fence`.
     public var fence: UInt64 = 0
     /// A newer membership that this follower has received but not adopted, and the time until which the follower waits
     /// for its leader to switch to that membership.
-    var announced: (membership: Membership, until: UInt64)?
+    var pendingMembership: (membership: Membership, until: UInt64)?
 
     var random: SplitMix64
     /// The time of the last contact with a live leader.
     var lastLeaderContactAt: UInt64
     /// When to request pre-votes, unless there is contact with a leader before then.
-    var electionAt: UInt64
+    var nextElectionAt: UInt64
     /// The highest ballot counter in any message so far.
     var highestSeenCounter: UInt64
     /// The highest ballot or epoch that is accepted from a peer.
@@ -34,7 +34,7 @@ public struct PartitionMachine: Sendable {
     var leadershipRequestedAt: UInt64
     /// This node's most recently ended leadership; `nil` if there is none, or if that leadership left the tombstone of
     /// an expired key uncommitted.
-    package private(set) var lastEnd: LeadershipEnd?
+    package private(set) var lastEndedLeadership: EndedLeadership?
 
     /// Whether this node, when it leads, has a second replica confirm versions. All members must understand `verify`.
     public var verifiesReads: Bool {
@@ -72,10 +72,10 @@ public struct PartitionMachine: Sendable {
         replica = ReplicaState(node: node, policy: policy, settings: settings, store: store)
         random = SplitMix64(seed: seed)
         lastLeaderContactAt = now
-        electionAt = now
+        nextElectionAt = now
         highestSeenCounter = replica.state.promised.counter
         leadershipRequestedAt = now
-        scheduleElection(now: now, first: true)
+        scheduleElection(now: now, isFirstAttempt: true)
     }
 
     /// Applies the rules to one input. Cost: O(1) and a few lookups in the store, except for `.tick` (bounded by the
@@ -86,10 +86,11 @@ public struct PartitionMachine: Sendable {
             receive(message, header, from: from, in: &turn)
         case .operation(let id, let operation, let wall):
             if leadership == nil {
-                let refusal: Refusal = candidacy?.phase == .preparing ? .electing : .notLeader(leader: leader)
-                turn.respond(id, .refused(refusal))
+                let rejection: OperationRejection =
+                    candidacy?.phase == .preparing ? .electing : .notLeader(leader: leader)
+                turn.respond(id, .rejected(rejection))
             }
-            leadership?.submit(id, operation, wall: wall, of: &replica, in: &turn)
+            leadership?.submit(id, operation, wallMilliseconds: wall, of: &replica, in: &turn)
         case .cancelAll(let ids):
             leadership?.cancel(ids, electorate: replica.electorate, in: &turn)
         case .membership(let membership):
@@ -99,9 +100,9 @@ public struct PartitionMachine: Sendable {
         case .versionFloor(let counter):
             raiseBallot(to: counter, in: &turn)
         case .policy(let policy):
-            count(by: policy, in: &turn)
+            adopt(policy: policy, in: &turn)
         case .peerLost(let node):
-            peerLost(node, in: &turn)
+            handlePeerDisconnect(node, in: &turn)
         case .peerBack(let node):
             replica.markConnected(node)
             leadership?.resendSoon()
@@ -112,7 +113,7 @@ public struct PartitionMachine: Sendable {
             guard leadership != nil, replica.electorate.nodes.count > 1,
                 case .corrupt = turn.store.record(of: key)
             else { return }
-            leadership?.foundCorrupt(key, of: &replica, in: &turn)
+            leadership?.handleCorruptRecord(key, of: &replica, in: &turn)
         case .corrupt:
             replica.integrity.markCorrupt(store: turn.store)
         case .beginIntegrityCheck(let isUrgent):
@@ -132,19 +133,19 @@ public struct PartitionMachine: Sendable {
             tick(in: &turn)
         case .turnEnd:
             // `awaitsTurnEnd` must cover everything that is done here.
-            leadership?.wakeUnreserved(of: &replica, in: &turn)
-            leadership?.sendConfirmIfWanted(of: &replica, in: &turn)
+            leadership?.wakeOperationsOnReleasedKeys(of: &replica, in: &turn)
+            leadership?.sendConfirmIfRequested(of: &replica, in: &turn)
         case .resign:
             resign(in: &turn)
         }
-        if replica.integrity.save(in: &turn.store) {
+        if replica.integrity.saveQuarantineIfChanged(in: &turn.store) {
             replica.keepsLeadershipUntil = 0
             turn.output.statusChanged = true
         }
     }
 
     private mutating func tick(in turn: inout Turn<some ReplicaStore>) {
-        replica.settleReplacements(store: &turn.store)
+        replica.resolveReplacedVersions(store: &turn.store)
         replica.integrity.dropCache()
         replica.backups.dropIdle(now: turn.now)
         if isQuarantined, !isMember, !replica.state.membership.isJoint, replica.state != .empty {
@@ -153,7 +154,7 @@ public struct PartitionMachine: Sendable {
             replica.wipe(store: &turn.store)
             turn.output.statusChanged = true
         }
-        adoptAnnounced(in: &turn)
+        adoptPendingMembership(in: &turn)
         tickElection(in: &turn)
         guard let confirmedAt = leadership?.confirmation.confirmedAt else { return }
         if turn.now >= confirmedAt + 2 * replica.settings.electionTimeout {
@@ -163,17 +164,18 @@ public struct PartitionMachine: Sendable {
         }
         // This leader could transfer leadership only after its sync, but has no disk space for the sync. It resigns, so
         // that a member with free space is elected.
-        if leadership?.lacksDiskSpaceForSync == true, fullNodes.contains(replica.me), replica.hasQuorumWithSpace {
+        if leadership?.lacksDiskSpaceForSync == true, fullNodes.contains(replica.localNode), replica.hasQuorumWithSpace
+        {
             return resign(in: &turn)
         }
         leadership?.lacksDiskSpaceForSync = false
         leadership?.tick(of: &replica, in: &turn)
-        closeIfDrained(in: &turn)
+        stepDownIfDrained(in: &turn)
     }
 
     /// Adopts a new replication policy. A leader that used the old policy's quorum sizes resigns, because records that
     /// it considered chosen may not be chosen under the new sizes.
-    private mutating func count(by policy: ReplicationPolicy, in turn: inout Turn<some ReplicaStore>) {
+    private mutating func adopt(policy: ReplicationPolicy, in turn: inout Turn<some ReplicaStore>) {
         guard policy != replica.policy else { return }
         replica.policy = policy
         guard replica.state.membership.quorum == nil else { return }
@@ -181,15 +183,15 @@ public struct PartitionMachine: Sendable {
         replica.electorate = Electorate(replica.state.membership, policy: policy)
     }
 
-    private mutating func peerLost(_ node: NodeID, in turn: inout Turn<some ReplicaStore>) {
+    private mutating func handlePeerDisconnect(_ node: NodeID, in turn: inout Turn<some ReplicaStore>) {
         guard replica.markDisconnected(node), replica.electorate.index(of: node) != nil else { return }
         if leadership != nil {
-            leadership?.lost(node, of: &replica, in: &turn)
+            leadership?.handleDisconnect(node, of: &replica, in: &turn)
         } else if leader == node {
             leader = nil
             turn.output.statusChanged = true
-            scheduleElection(now: turn.now, first: true)
-            adoptAnnounced(in: &turn)
+            scheduleElection(now: turn.now, isFirstAttempt: true)
+            adoptPendingMembership(in: &turn)
         }
     }
 
@@ -201,14 +203,14 @@ public struct PartitionMachine: Sendable {
         candidacy = nil
         guard let leadership else { return }
         self.leadership = nil
-        let end = LeadershipEnd(ballot: leadership.ballot, epoch: replica.state.membership.epoch)
-        lastEnd = leadership.expirations.isEmpty ? end : nil
-        leadership.retireLog(of: &replica)
+        let end = EndedLeadership(ballot: leadership.ballot, epoch: replica.state.membership.epoch)
+        lastEndedLeadership = leadership.expirations.isEmpty ? end : nil
+        leadership.saveLogForNextLeader(of: &replica)
         replica.claims = VersionClaims()
         replica.backups = BackupScans()
-        if leader == replica.me { leader = nil }
+        if leader == replica.localNode { leader = nil }
         turn.output.statusChanged = true
-        leadership.end(.notLeader(leader: leader), electorate: replica.electorate, in: &turn)
+        leadership.failPendingOperations(.notLeader(leader: leader), electorate: replica.electorate, in: &turn)
     }
 
     /// Steps down and notifies the other members, so that they need not wait for a timeout.
@@ -216,6 +218,6 @@ public struct PartitionMachine: Sendable {
         if leadership != nil { replica.sendToOthers(.resigned, in: &turn) }
         stepDown(in: &turn)
         let timeout = replica.settings.electionTimeout
-        electionAt = turn.now + timeout + random.below(timeout)
+        nextElectionAt = turn.now + timeout + random.below(timeout)
     }
 }

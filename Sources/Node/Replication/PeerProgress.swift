@@ -4,17 +4,17 @@ import KVProtocols
 struct PeerProgress: Sendable {
     /// Whether the member has promised this leader's ballot.
     var hasPromised = false
-    var preparedAt: UInt64 = 0
+    var prepareSentAt: UInt64 = 0
     /// A bit mask of the digest buckets in which the member may lack records.
     var lackingBuckets: UInt64 = 0
     /// A bit mask of the buckets in which the member's digest differed from the leader's when both promised.
     private(set) var differingBuckets = UInt64.max
     /// Whether the member was empty when it promised and has not been repaired yet. If so, all records that the member
     /// has now came from this leader.
-    var isNew = false
+    var startedEmpty = false
     /// The earliest time at which a repair of the member may start. Repairs are postponed when the member's records are
     /// corrupt.
-    var repairableAt: UInt64 = 0
+    var repairAllowedAt: UInt64 = 0
     /// Limits how many unacknowledged requests are resent, and how often.
     var resendWindow = ResendWindow()
     /// The member's progress in voting, by proposal sequence number.
@@ -23,11 +23,11 @@ struct PeerProgress: Sendable {
 
     /// Records the member's promise.
     /// - Parameter differing: the buckets in which the leader's digest differed from `digest`.
-    mutating func promised(_ digest: PartitionDigest, differing: UInt64) {
+    mutating func recordPromise(_ digest: PartitionDigest, differing: UInt64) {
         hasPromised = true
         lackingBuckets |= differing
         differingBuckets = differing
-        isNew = differing != 0 && digest == PartitionDigest()
+        startedEmpty = differing != 0 && digest == PartitionDigest()
     }
 }
 
@@ -36,7 +36,7 @@ extension Leadership {
 
     /// Records that these members may lack the newest record of the key. The leader itself is never marked, because its
     /// records are the reference for the other members.
-    mutating func markMayLack(_ key: Key, of set: Electorate.Set) {
+    mutating func markPossiblyMissing(_ key: Key, on set: Electorate.Set) {
         let bit = PartitionDigest.bit(of: key)
         for index in peers.indices where set & ~ownBit & Electorate.bit(at: index) != 0 {
             peers[index].lackingBuckets |= bit
@@ -49,7 +49,7 @@ extension Leadership {
         for key in queries.keys { queries[key]?.sentAt = 0 }
         for key in copies.keys { copies[key]?.sentAt = 0 }
         for index in peers.indices {
-            peers[index].preparedAt = 0
+            peers[index].prepareSentAt = 0
             peers[index].resendWindow = ResendWindow()
             peers[index].votes = ResponseProgress()
         }
@@ -64,10 +64,10 @@ extension Leadership {
     mutating func requestPromises(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let reachable = replica.reachable & ~ownBit
         for (index, node) in replica.electorate.nodes.enumerated() where reachable & Electorate.bit(at: index) != 0 {
-            guard !peers[index].hasPromised, turn.now >= peers[index].preparedAt + replica.settings.retransmit else {
+            guard !peers[index].hasPromised, turn.now >= peers[index].prepareSentAt + replica.settings.retransmit else {
                 continue
             }
-            peers[index].preparedAt = turn.now
+            peers[index].prepareSentAt = turn.now
             replica.send(.prepare(replica.state.membership, isForced: true), to: node, in: &turn)
         }
     }

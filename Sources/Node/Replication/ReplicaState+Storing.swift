@@ -3,31 +3,32 @@ import KVProtocols
 /// All changes to the store are made here, so that they are recorded among the recent changes.
 extension ReplicaState {
     mutating func put(
-        _ key: Key, _ record: Record, replacing held: Found<Version>, origin: RecentRecords.Origin = .written,
+        _ key: Key, _ record: Record, replacing storedVersion: Found<Version>, origin: RecentRecords.Origin = .written,
         store: inout some ReplicaStore
     ) {
-        if !backups.isEmpty { backups.preserve(key, held, before: record.version, store: store) }
-        recent.record(key, from: held.known, to: record.version)
-        recent.keep(key, record, origin)
-        claims.wrote(key, record.version)
+        if !backups.isEmpty { backups.preserveOldRecord(key, storedVersion, before: record.version, store: store) }
+        recentChanges.record(key, from: storedVersion.reportedVersion, to: record.version)
+        recentChanges.rememberRecord(key, record, origin)
+        claims.recordWrite(key, record.version)
         let bucket = PartitionDigest.bucket(of: key)
         let before = store.sum(ofBucket: bucket)
         // No member writes an older version over a newer one. If the stored version is newer, it is therefore a result
         // of corruption, and was never added to the digest.
-        if case .found(let old) = held, old > record.version {
+        if case .found(let old) = storedVersion, old > record.version {
             store.put(key, record, replacing: .corrupt)
         } else {
-            store.put(key, record, replacing: held)
+            store.put(key, record, replacing: storedVersion)
         }
-        integrity.record(key, delta: store.sum(ofBucket: bucket) &- before, added: held.known == nil ? 1 : 0)
+        integrity.recordWrite(
+            key, delta: store.sum(ofBucket: bucket) &- before, added: storedVersion.reportedVersion == nil ? 1 : 0)
     }
 
     /// Corrects the integrity check's `RangeSums` for the puts that could not look up the replaced version, because the
     /// backend was unavailable.
-    mutating func settleReplacements(store: inout some ReplicaStore) {
+    mutating func resolveReplacedVersions(store: inout some ReplicaStore) {
         while let (key, replaced) = store.settleReplacement() {
             let removed: UInt64 = replaced.map { PartitionDigest.hash(key, $0, seed: store.digestSeed) } ?? 0
-            integrity.record(key, delta: 0 &- removed, added: replaced == nil ? 1 : 0)
+            integrity.recordWrite(key, delta: 0 &- removed, added: replaced == nil ? 1 : 0)
             guard store.hasTimeInTurn else { return }
         }
     }
@@ -39,21 +40,21 @@ extension ReplicaState {
     /// version is the same or newer, it is therefore trusted only after its record has been read.
     @discardableResult
     mutating func storeIfNewer(_ key: Key, _ record: Record, store: inout some ReplicaStore) -> Bool {
-        let held = store.version(of: key)
-        switch held {
+        let storedVersion = store.version(of: key)
+        switch storedVersion {
         case .absent:
-            put(key, record, replacing: held, store: &store)
+            put(key, record, replacing: storedVersion, store: &store)
             return true
-        case .found(let have) where record.version > have:
-            put(key, record, replacing: held, store: &store)
+        case .found(let current) where record.version > current:
+            put(key, record, replacing: storedVersion, store: &store)
             return true
         case .found, .corrupt, .unreadable:
             break
         }
-        let kept: Found<Record> = if case .corrupt = held { .corrupt } else { store.record(of: key) }
-        switch kept {
-        case .found(let kept):
-            if record.version > kept.version { put(key, record, replacing: held, store: &store) }
+        let lookup: Found<Record> = if case .corrupt = storedVersion { .corrupt } else { store.record(of: key) }
+        switch lookup {
+        case .found(let storedRecord):
+            if record.version > storedRecord.version { put(key, record, replacing: storedVersion, store: &store) }
             return true
         case .absent:
             // The record has disappeared: a moment ago, the lookup of its version found one or failed.
@@ -66,7 +67,7 @@ extension ReplicaState {
             // leader, because the newer record may have been chosen with this node's vote. Once a higher ballot is
             // promised this no longer matters, because the later leader knows every chosen record without this node's
             // response.
-            if let newest = recent.newest(of: key), newest > record.version, newest.ballot >= state.promised {
+            if let newest = recentChanges.newest(of: key), newest > record.version, newest.ballot >= state.promised {
                 return false
             }
             put(key, record, replacing: .corrupt, store: &store)
@@ -78,25 +79,25 @@ extension ReplicaState {
     /// for all of them.
     mutating func apply(_ sequences: Range<UInt64>, of ballot: Ballot, store: inout some ReplicaStore) -> Bool {
         guard let writes = store.register.value?.writes(sequences, of: ballot) else { return false }
-        var holdsAll: Bool = true
-        for write in writes where !storeIfNewer(write.key, write.record, store: &store) { holdsAll = false }
-        return holdsAll
+        var hasStoredAll: Bool = true
+        for write in writes where !storeIfNewer(write.key, write.record, store: &store) { hasStoredAll = false }
+        return hasStoredAll
     }
 
     mutating func save(_ register: Register, store: inout some ReplicaStore) {
-        recent.forget(upTo: register.version)
+        recentChanges.markIncomplete(upTo: register.version)
         store.save(register)
     }
 
     mutating func purge(_ key: Key, replacing version: Version, store: inout some ReplicaStore) {
-        recent.record(key, from: version, to: nil)
+        recentChanges.record(key, from: version, to: nil)
         store.purge(key, replacing: version)
-        claims.wrote(key, nil)
-        integrity.record(key, delta: 0 &- PartitionDigest.hash(key, version, seed: store.digestSeed), added: -1)
+        claims.recordWrite(key, nil)
+        integrity.recordWrite(key, delta: 0 &- PartitionDigest.hash(key, version, seed: store.digestSeed), added: -1)
     }
 
     mutating func wipe(store: inout some ReplicaStore) {
-        recent.wipe()
+        recentChanges.wipe()
         store.wipe()
         endQuarantine(store: &store)
     }
@@ -110,18 +111,18 @@ extension ReplicaState {
     /// Promises a higher ballot. The caller must save the state. From now on, only the leader with this ballot can
     /// change this replica.
     mutating func promise(_ ballot: Ballot, store: some ReplicaStore) {
-        recent.begin(ballot)
+        recentChanges.beginBallot(ballot)
         state.promised = ballot
-        markPromise(store: store)
+        recordDigestAtPromise(store: store)
     }
 
-    mutating func markPromise(store: some ReplicaStore) {
-        recent.makeMark(state.promised, digest: store.digest)
+    mutating func recordDigestAtPromise(store: some ReplicaStore) {
+        recentChanges.setMark(state.promised, digest: store.digest)
     }
 
     /// This node's digest at the time when it first promised this ballot; after a restart, the current digest.
     mutating func digestAtPromise(store: some ReplicaStore) -> PartitionDigest {
-        if recent.mark?.ballot != state.promised { markPromise(store: store) }
-        return recent.mark?.digest ?? store.digest
+        if recentChanges.mark?.ballot != state.promised { recordDigestAtPromise(store: store) }
+        return recentChanges.mark?.digest ?? store.digest
     }
 }

@@ -3,14 +3,14 @@ import KVProtocols
 /// A node's state for one partition, regardless of its role: durable state, quorums and recent changes. The member's
 /// and the leader's rules share it.
 struct ReplicaState: Sendable {
-    let me: NodeID
+    let localNode: NodeID
     let settings: MachineSettings
     /// The quorum sizes for memberships without sizes of their own.
     var policy: ReplicationPolicy
     /// A copy of the state in the store, because every message is checked against it.
     var state: PartitionState
     var electorate: Electorate
-    var recent: RecentChanges
+    var recentChanges: RecentChanges
     var logTransfer: LogTransfer
     var integrity: Integrity
     /// The versions that the leader has its followers verify; empty unless this node leads. They are kept here because
@@ -19,17 +19,20 @@ struct ReplicaState: Sendable {
     /// The backup scans; empty unless this node leads. They are kept here because every write to the store has to
     /// update them.
     var backups = BackupScans()
+    /// Whether this node, when it leads, has a second replica confirm versions.
     var verifiesReads = false
+    /// Whether this node, when it leads, may send `Message.apply`.
     var sendsApply: Bool = false
     /// The number of `VersionClaim`s whose versions differed from this replica's although the digests agreed.
-    var mismatches: UInt64 = 0
+    var claimMismatchCount: UInt64 = 0
     /// The peers whose connection closed, in ascending order.
-    private(set) var lost: [NodeID] = []
+    private(set) var disconnectedPeers: [NodeID] = []
     var mayBeginRepair = true
     /// Whether no client requests would have to wait behind a repair's copies.
     var hasNoClientLoad = false
     /// Whether the disk is full, so that storing records may take a long time.
     var diskIsFull = false
+    /// The nodes whose disks are full.
     var fullNodes: [NodeID] = []
     /// The nodes that are shutting down.
     var stoppingNodes: [NodeID] = []
@@ -39,60 +42,60 @@ struct ReplicaState: Sendable {
     private var lastQueryRound: UInt64 = 0
 
     init(node: NodeID, policy: ReplicationPolicy, settings: MachineSettings, store: some ReplicaStore) {
-        me = node
+        localNode = node
         self.policy = policy
         self.settings = settings
         state = store.state
         electorate = Electorate(store.state.membership, policy: policy)
         integrity = Integrity(rangeKeys: settings.rangeKeys, store: store)
         logTransfer = LogTransfer(promised: store.state.promised)
-        recent = RecentChanges(
+        recentChanges = RecentChanges(
             capacity: settings.recentChanges,
-            last: store.lastChanges(limit: max(settings.recentChanges, RecentChanges.lastCount)),
+            last: store.lastChanges(limit: max(settings.recentChanges, RecentChanges.minimumRememberedCount)),
             // An empty member may have joined after many changes. A member with records may have missed changes since
             // its last promise.
             newest: store.digest == PartitionDigest()
                 ? nil : max(store.newest, Version(ballot: state.promised, sequence: 0)))
     }
 
-    var isMember: Bool { state.membership.contains(me) }
-    var ownBit: Electorate.Set { electorate.bit(of: me) }
+    var isMember: Bool { state.membership.contains(localNode) }
+    var ownBit: Electorate.Set { electorate.bit(of: localNode) }
     /// Whether this node should lead only when no other member does.
-    var avoidsLeading: Bool { diskIsFull || stoppingNodes.contains(me) || integrity.isQuarantined }
+    var avoidsLeading: Bool { diskIsFull || stoppingNodes.contains(localNode) || integrity.isQuarantined }
 
     /// Whether other members should run for election first. A node with a full disk defers only if another member has
     /// free space.
     var defersElection: Bool {
-        stoppingNodes.contains(me) || integrity.isQuarantined
-            || diskIsFull && membersWithSpace & ~electorate.bit(of: me) != 0
+        stoppingNodes.contains(localNode) || integrity.isQuarantined
+            || diskIsFull && membersWithSpace & ~electorate.bit(of: localNode) != 0
     }
-    var isAlone: Bool { electorate.nodes.count == 1 }
+    var isSoleReplica: Bool { electorate.nodes.count == 1 }
 
     /// The members that can be reached, this node included.
     var reachable: Electorate.Set {
-        var set = electorate.everyone
-        for node in lost { set &= ~electorate.bit(of: node) }
+        var set = electorate.allNodes
+        for node in disconnectedPeers { set &= ~electorate.bit(of: node) }
         return set
     }
 
     /// Marks a peer as disconnected. Returns whether it was connected until now.
     mutating func markDisconnected(_ node: NodeID) -> Bool {
-        guard node != me, !lost.contains(node) else { return false }
-        lost.append(node)
-        lost.sort()
+        guard node != localNode, !disconnectedPeers.contains(node) else { return false }
+        disconnectedPeers.append(node)
+        disconnectedPeers.sort()
         return true
     }
 
-    mutating func markConnected(_ node: NodeID) { lost.removeAll { $0 == node } }
+    mutating func markConnected(_ node: NodeID) { disconnectedPeers.removeAll { $0 == node } }
 
     /// The rejection to return if too few members are reachable; `nil` if there are enough.
-    func quorumRejection(isWrite: Bool) -> Refusal? {
-        let reachable = lost.isEmpty ? electorate.everyone : reachable
+    func quorumRejection(isWrite: Bool) -> OperationRejection? {
+        let reachable = disconnectedPeers.isEmpty ? electorate.allNodes : reachable
         if isWrite, !electorate.isWriteQuorum(reachable) {
-            return .noQuorum(reachable: electorate.count(reachable), required: electorate.writeQuorum)
+            return .noQuorum(reachable: electorate.memberCount(reachable), required: electorate.writeQuorumSize)
         }
         guard electorate.isReadQuorum(reachable) else {
-            return .noQuorum(reachable: electorate.count(reachable), required: electorate.readQuorum)
+            return .noQuorum(reachable: electorate.memberCount(reachable), required: electorate.readQuorumSize)
         }
         return nil
     }
@@ -101,13 +104,13 @@ struct ReplicaState: Sendable {
     /// admitted.
     func lacksSpace(for key: Key, value: [UInt8]?) -> Bool {
         guard !fullNodes.isEmpty, let value, !ReclaimNote.matches(key, value) else { return false }
-        return fullNodes.contains(me) || !hasQuorumWithSpace
+        return fullNodes.contains(localNode) || !hasQuorumWithSpace
     }
 
     /// Whether a new leader must postpone storing an earlier leader's writes for lack of disk space. Those writes would
     /// block the journal, which all partitions share, and with it the deletes that could free space.
-    func mustPostpone(bytes: @autoclosure () -> Int, store: some ReplicaStore) -> Bool {
-        fullNodes.contains(me) ? !store.canStoreOnFullDisk(bytes: bytes()) : store.awaitsFlush && bytes() > 0
+    func mustPostponeWrites(bytes: @autoclosure () -> Int, store: some ReplicaStore) -> Bool {
+        fullNodes.contains(localNode) ? !store.canStoreOnFullDisk(bytes: bytes()) : store.awaitsFlush && bytes() > 0
     }
 
     var hasQuorumWithSpace: Bool { electorate.isWriteQuorum(membersWithSpace) }
@@ -129,7 +132,7 @@ struct ReplicaState: Sendable {
     // MARK: - Attesting records
 
     mutating func attest(_ key: Key, is version: Version?, store: some ReplicaStore) -> Integrity.Attestation<Void> {
-        integrity.attest(key, is: version, isAlone: isAlone, store: store)
+        integrity.attest(key, is: version, isSoleReplica: isSoleReplica, store: store)
     }
 
     /// The key's record; `.unreadable` unless `attest` shows that it is the record that this replica stored last.
@@ -146,7 +149,9 @@ struct ReplicaState: Sendable {
     /// the purge.
     mutating func mayPurge(_ key: Key, _ tombstone: Version, store: some ReplicaStore) -> Bool {
         guard store.hasTimeInTurn, integrity.isCached(key) || store.hasTimeForScans else { return false }
-        guard store.holds(key, tombstone), case .intact = attest(key, is: tombstone, store: store) else { return false }
+        guard store.hasTombstone(key, tombstone), case .intact = attest(key, is: tombstone, store: store) else {
+            return false
+        }
         return true
     }
 
@@ -154,10 +159,10 @@ struct ReplicaState: Sendable {
     /// backends is wrong, so this replica attests its own records.
     mutating func confirms(_ claim: VersionClaim, store: some ReplicaStore) -> Bool {
         guard !integrity.isQuarantined else { return false }
-        let own = VersionClaim(claim.keys, store: store)
-        guard own.buckets == claim.buckets else { return false }
-        guard own.versions != claim.versions else { return true }
-        mismatches += 1
+        let localClaim = VersionClaim(claim.keys, store: store)
+        guard localClaim.buckets == claim.buckets else { return false }
+        guard localClaim.versions != claim.versions else { return true }
+        claimMismatchCount += 1
         for key in claim.keys.prefix(256) { _ = attestedRecord(of: key, store: store) }
         return false
     }
@@ -181,7 +186,7 @@ struct ReplicaState: Sendable {
     ) {
         let header = header ?? self.header
         for (index, node) in electorate.nodes.enumerated()
-        where set & Electorate.bit(at: index) != 0 && node != me && !lost.contains(node) {
+        where set & Electorate.bit(at: index) != 0 && node != localNode && !disconnectedPeers.contains(node) {
             turn.send(message, to: node, header)
         }
     }

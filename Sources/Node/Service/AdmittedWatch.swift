@@ -4,27 +4,31 @@ package import KVSecurity
 
 /// A watch that `KeyService` has authorized, and that counts against the node's limit on watches.
 package struct AdmittedWatch: Sendable {
-    private struct End: Error {}
+    private struct WatchEnded: Error {}
 
     let node: any NodeService
     let request: WatchRequest
-    let place: StreamLimit.Permit
+    let permit: StreamLimit.Permit
+    /// Returns `false` once the client's token is revoked or the process is stopping.
     let mayContinue: @Sendable () -> Bool
 
-    package func makeIDs(for grant: Grant) -> WatchIDs { WatchIDs(node: node, reader: grant.reader) }
+    /// Creates the encoder that turns this watch's positions into the IDs from which a client can resume.
+    package func makeIDs(for grant: Grant) -> WatchIDs { WatchIDs(node: node, readOnlyToken: grant.readOnlyTokenName) }
 
     /// Delivers changes as `NodeService.watch` does. Also returns when the token is revoked or the process stops.
     /// Call it only once.
-    package func run(shortcut: WatchShortcut? = nil, deliver: (WatchReport) async throws -> Void) async throws {
-        defer { withExtendedLifetime(place) {} }
+    package func run(fastPath: WatchFastPath? = nil, deliver: (WatchReport) async throws -> Void) async throws {
+        defer { withExtendedLifetime(permit) {} }
         var request: WatchRequest = request
-        request.shortcut = shortcut
-        if let take = shortcut?.take { request.shortcut?.take = { [mayContinue] in mayContinue() && take($0) } }
+        request.shortcut = fastPath
+        if let trySend = fastPath?.trySend {
+            request.shortcut?.trySend = { [mayContinue] in mayContinue() && trySend($0) }
+        }
         do {
             try await node.watch(request) { report in
-                guard mayContinue(), !Task.isCancelled else { throw End() }
+                guard mayContinue(), !Task.isCancelled else { throw WatchEnded() }
                 try await deliver(report)
             }
-        } catch is End {}
+        } catch is WatchEnded {}
     }
 }

@@ -9,21 +9,21 @@ package final class BackupService: Sendable {
     /// The allowed version floors. A floor is a lower bound for the first component of future versions, the ballot
     /// counter. The maximum is far below the protocol's limit, so that elections and recoveries can still raise the
     /// counter.
-    package static let floors = 1...(1 << 61)
+    package static let versionFloorRange = 1...(1 << 61)
     /// The highest floor that needs no admin permission. Versions never decrease, so only an administrator may raise
     /// them to where a `Double` is about to lose precision.
     private static let highestUnprivilegedFloor = 1 << 52
 
     private let node: any NodeService
     private let rules: RequestRules
-    private let pages = ReadQueue(concurrency: 16)
+    private let pageReads = ReadQueue(concurrency: 16)
 
     init(node: any NodeService, rules: RequestRules) {
         self.node = node
         self.rules = rules
     }
 
-    package func map() async throws(ServiceError) -> ClusterMap {
+    package func clusterMap() async throws(ServiceError) -> ClusterMap {
         if let map = await node.clusterMap() { return map }
         throw ServiceError(.noMap, "\(node.name) has not received the cluster map yet; retry later")
     }
@@ -38,8 +38,8 @@ package final class BackupService: Sendable {
     ) async throws(ServiceError) -> BackupReply {
         try rules.authorize(request.prefix, grant)
         let id = try await validatedPartition(partition)
-        try await pages.enter(as: grant)
-        defer { pages.leave(as: grant) }
+        try await pageReads.enter(as: grant)
+        defer { pageReads.leave(as: grant) }
         let reply = await read(id, request, as: grant)
         switch reply.state {
         case .waiting, .notLeader:
@@ -48,7 +48,9 @@ package final class BackupService: Sendable {
             throw ServiceError(
                 .overloaded, "the leader of partition \(partition) is running too many backups; retry later")
         case .scanning, .scanned, .complete, .lost, .overflowed:
-            guard lease.add(reply.records.reduce(0) { $0 + BackupReply.cost(of: $1) }) else { throw .responsesFull }
+            guard lease.add(reply.records.reduce(0) { $0 + BackupReply.cost(of: $1) }) else {
+                throw .responseBudgetExhausted
+            }
             return reply
         }
     }
@@ -58,7 +60,7 @@ package final class BackupService: Sendable {
         guard request.cursor?.isStart != true else { return BackupReply(.lost) }
         if request.cursor == nil {
             var start = request
-            start.cursor = grant.rights >= .write ? .writerStart : .readerStart(token: grant.name)
+            start.cursor = grant.rights >= .write ? .startForWriter : .startForReader(token: grant.name)
             let reply = await node.backUp(partition, start)
             if reply.state != .lost { return reply }
         }
@@ -68,7 +70,7 @@ package final class BackupService: Sendable {
     /// Makes the first component of the partition's future versions at least `counter`. Idempotent.
     package func raiseVersions(in partition: Int, to counter: Int, as grant: Grant) async throws(ServiceError) {
         try rules.authorize([], isWrite: true, grant)
-        guard Self.floors.contains(counter) else {
+        guard Self.versionFloorRange.contains(counter) else {
             throw ServiceError(.badParameter, "the floor must be from 1 to 2^61")
         }
         guard counter <= Self.highestUnprivilegedFloor || grant.rights == .admin else {
@@ -80,7 +82,7 @@ package final class BackupService: Sendable {
     }
 
     private func validatedPartition(_ partition: Int) async throws(ServiceError) -> PartitionID {
-        let map = try await map()
+        let map = try await clusterMap()
         guard map.level >= ClusterLevel.backups else {
             throw ServiceError(
                 .upgradeUnfinished,

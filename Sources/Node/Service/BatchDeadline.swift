@@ -11,7 +11,7 @@ struct BatchDeadline: Sendable {
     }
 
     /// The timeout of an operation that starts now; `nil` if it is too late to start one.
-    func millisecondsForOperation(at now: ContinuousClock.Instant) -> Int? {
+    func operationTimeoutMilliseconds(at now: ContinuousClock.Instant) -> Int? {
         now < startCutoff ? Int(((end - now) / .milliseconds(1)).rounded(.up)) : nil
     }
 }

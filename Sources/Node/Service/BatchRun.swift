@@ -23,22 +23,24 @@ package final class BatchRun: Sendable {
         /// The indexes of the operations that are waiting for a place in the window, but not for an earlier operation
         /// on the same key.
         var unstarted: ArraySlice<Int>
+        /// The indexes of the operations that have a place in the window and are about to be submitted.
         var ready: [Int] = []
         var isSubmitting: Bool = false
-        var unfinished: Int
+        var unfinishedCount: Int
         var results: [Result] = []
         var valueBytes: Int = 0
-        var isFull: Bool = false
+        var isResponseFull: Bool = false
         var deliversEarly: Bool = false
         var consumer: Consumer?
 
-        var canDeliver: Bool { unfinished == 0 || deliversEarly && !results.isEmpty }
+        var canDeliver: Bool { unfinishedCount == 0 || deliversEarly && !results.isEmpty }
 
         /// Counts a value against the response's limit, and returns whether it fits. The first value always fits.
         mutating func admit(valueOf bytes: Int) -> Bool {
-            let fits: Bool = !isFull && (valueBytes == 0 || valueBytes + bytes <= ServiceLimits.responseValueBytes)
+            let fits: Bool =
+                !isResponseFull && (valueBytes == 0 || valueBytes + bytes <= ServiceLimits.maximumResponseValueBytes)
             if fits { valueBytes += bytes }
-            isFull = !fits || valueBytes >= ServiceLimits.responseValueBytes
+            isResponseFull = !fits || valueBytes >= ServiceLimits.maximumResponseValueBytes
             return fits
         }
     }
@@ -49,7 +51,7 @@ package final class BatchRun: Sendable {
     private let successors: [Int?]
     private let deadline: BatchDeadline
     private let lease: MemoryLease
-    private let onResult: ReaderBatches.Release?
+    private let onResult: ReadOnlyBatchLimiter.Release?
     private let state: Mutex<State>
 
     /// Starts the operations.
@@ -60,30 +62,31 @@ package final class BatchRun: Sendable {
     ///     window of operations in flight.
     init(
         _ operations: [Operation], on node: any NodeService, isOrdered: Bool, window: Int,
-        deadline: BatchDeadline, lease: MemoryLease, onResult: ReaderBatches.Release?
+        deadline: BatchDeadline, lease: MemoryLease, onResult: ReadOnlyBatchLimiter.Release?
     ) {
         self.node = node
         self.operations = operations
         self.deadline = deadline
         self.lease = lease
         self.onResult = onResult
-        let (firsts, successors) = isOrdered ? Self.chains(of: operations) : (Array(operations.indices), [])
+        let (chainHeads, successors) = isOrdered ? Self.chains(of: operations) : (Array(operations.indices), [])
         self.successors = successors
         state = Mutex(
             State(
-                unstarted: firsts.dropFirst(window), ready: Array(firsts.prefix(window)), unfinished: operations.count)
+                unstarted: chainHeads.dropFirst(window), ready: Array(chainHeads.prefix(window)),
+                unfinishedCount: operations.count)
         )
         submitReady()
         // A smaller window is never widened, because it bounds the memory for very large values.
-        if firsts.count > window, window == Self.window, onResult == nil { widenWhenStalled() }
+        if chainHeads.count > window, window == Self.window, onResult == nil { widenWhenStalled() }
     }
 
     private func widenWhenStalled() {
         Task { [weak self, count = operations.count] in
-            var unfinished: Int? = count
-            while let before = unfinished {
+            var unfinishedCount: Int? = count
+            while let before = unfinishedCount {
                 try await Task.sleep(for: Self.stallTimeout)
-                unfinished = self?.widen(ifUnfinished: before)
+                unfinishedCount = self?.widen(ifUnfinished: before)
             }
         }
     }
@@ -94,26 +97,28 @@ package final class BatchRun: Sendable {
     private func widen(ifUnfinished count: Int) -> Int? {
         defer { submitReady() }
         return state.locked { state in
-            if state.unfinished == count {
+            if state.unfinishedCount == count {
                 state.ready += state.unstarted.prefix(Self.window)
                 state.unstarted = state.unstarted.dropFirst(Self.window)
             }
-            return state.unstarted.isEmpty ? nil : state.unfinished
+            return state.unstarted.isEmpty ? nil : state.unfinishedCount
         }
     }
 
+    /// Links the operations on each key into a chain. Returns the index of each chain's first operation, and each
+    /// operation's successor.
     private static func chains(of operations: [Operation]) -> (firsts: [Int], successors: [Int?]) {
-        var (firsts, successors): ([Int], [Int?]) = ([], Array(repeating: nil, count: operations.count))
-        firsts.reserveCapacity(operations.count)
+        var (chainHeads, successors): ([Int], [Int?]) = ([], Array(repeating: nil, count: operations.count))
+        chainHeads.reserveCapacity(operations.count)
         var last: [Key: Int] = Dictionary(minimumCapacity: operations.count)
         for (index, operation) in operations.enumerated() {
             if let key = operation.key, let previous = last.updateValue(index, forKey: key) {
                 successors[previous] = index
             } else {
-                firsts.append(index)
+                chainHeads.append(index)
             }
         }
-        return (firsts, successors)
+        return (chainHeads, successors)
     }
 
     /// Delivers the new results when all operations have finished or, after `deliverEarly`, as soon as any result is
@@ -128,7 +133,7 @@ package final class BatchRun: Sendable {
         let delivery: (consumer: Consumer, results: [Result], isLast: Bool)? = state.locked { state in
             change(&state)
             guard state.canDeliver, let consumer = state.consumer.take() else { return nil }
-            return (consumer, exchange(&state.results, with: []), state.unfinished == 0)
+            return (consumer, exchange(&state.results, with: []), state.unfinishedCount == 0)
         }
         if let delivery { delivery.consumer(delivery.results, delivery.isLast) }
     }
@@ -138,19 +143,19 @@ package final class BatchRun: Sendable {
     private func submitReady() {
         guard state.locked({ !$0.ready.isEmpty && !exchange(&$0.isSubmitting, with: true) }) else { return }
         while true {
-            let (ready, isFull): ([Int], Bool) = state.locked { state in
+            let (ready, isResponseFull): ([Int], Bool) = state.locked { state in
                 state.isSubmitting = !state.ready.isEmpty
-                return (exchange(&state.ready, with: []), state.isFull)
+                return (exchange(&state.ready, with: []), state.isResponseFull)
             }
             guard !ready.isEmpty else { return }
             var started: [(id: Int, operation: Operation)] = []
             started.reserveCapacity(ready.count)
-            let timeout: Int? = deadline.millisecondsForOperation(at: .now)
+            let timeout: Int? = deadline.operationTimeoutMilliseconds(at: .now)
             for index in ready {
-                if isFull, !operations[index].isWrite {
+                if isResponseFull, !operations[index].isWrite {
                     finish(index, nil)
                 } else if timeout == nil {
-                    finish(index, OperationResult(outcome: .refused(.timeout), leader: nil))
+                    finish(index, OperationResult(outcome: .rejected(.timeout), leader: nil))
                 } else {
                     started.append((index, operations[index]))
                 }
@@ -167,14 +172,14 @@ package final class BatchRun: Sendable {
             if let result, !operations[index].isWrite, case .value = result.outcome {
                 kept = state.admit(valueOf: result.outcome.valueBytes) ? lease.admit(result) : nil
             }
-            if state.results.isEmpty { state.results.reserveCapacity(min(state.unfinished, Self.window)) }
+            if state.results.isEmpty { state.results.reserveCapacity(min(state.unfinishedCount, Self.window)) }
             state.results.append((index, kept))
-            state.unfinished -= 1
+            state.unfinishedCount -= 1
             if let next = (successors.isEmpty ? nil : successors[index]) ?? state.unstarted.popFirst() {
                 state.ready.append(next)
             }
             hasReady = !state.ready.isEmpty
-            onResult?(state.unfinished == 0)
+            onResult?(state.unfinishedCount == 0)
         }
         if hasReady { submitReady() }
     }

@@ -15,21 +15,21 @@ struct ExpiryChange {
     /// - Parameter timeout: in milliseconds, for all attempts together.
     func run(timeout: Int, lease: MemoryLease) async -> OperationResult {
         let deadline = ContinuousClock.now + .milliseconds(timeout)
-        func remaining() -> Int { max(1, Int((deadline - .now) / .milliseconds(1))) }
+        func remainingMilliseconds() -> Int { max(1, Int((deadline - .now) / .milliseconds(1))) }
         repeat {
-            defer { lease.settle(at: 0) }
-            var result = await node.read(key, timeout: remaining()) { lease.admit($0) }
+            defer { lease.forceResize(to: 0) }
+            var result = await node.read(key, timeout: remainingMilliseconds()) { lease.admit($0) }
             // Only the read has been attempted, so the change was certainly not applied.
-            if case .unknown = result.outcome { result.outcome = .refused(.timeout) }
+            if case .unknown = result.outcome { result.outcome = .rejected(.timeout) }
             guard case .value(let record) = result.outcome, let value = record.value else { return result }
             guard condition.holds(for: record.version) else {
                 return OperationResult(outcome: .conditionFailed(current: record.version), leader: result.leader)
             }
             result = await node.execute(
                 .put(key, value: value, expiresAt: expiresAt, .version([record.version])),
-                timeoutMilliseconds: remaining())
+                timeoutMilliseconds: remainingMilliseconds())
             guard case .conditionFailed = result.outcome else { return result }
         } while ContinuousClock.now < deadline
-        return OperationResult(outcome: .refused(.timeout), leader: nil)
+        return OperationResult(outcome: .rejected(.timeout), leader: nil)
     }
 }

@@ -6,15 +6,15 @@ internal import KVProtocols
 /// The node that receives the client's request applies the range to the leaders' pages, so other nodes need no support
 /// for ranges.
 package struct KeyRange: Sendable {
-    package static let all = KeyRange(before: nil, end: nil)
+    package static let all = KeyRange(keyBeforeStart: nil, end: nil)
 
     /// The greatest possible key below the range's start, because a scan begins after a given key. `nil` if the range
     /// has no lower bound.
-    private let before: Key?
+    private let keyBeforeStart: Key?
     private let end: Key?
 
-    private init(before: Key?, end: Key?) {
-        self.before = before
+    private init(keyBeforeStart: Key?, end: Key?) {
+        self.keyBeforeStart = keyBeforeStart
         self.end = end
     }
 
@@ -26,13 +26,13 @@ package struct KeyRange: Sendable {
                 throw ServiceError(.badParameter, "the \(name) of the range is invalid: \(error)")
             }
         }
-        self.init(before: try bound(start, "start").flatMap(Self.predecessor), end: try bound(end, "end"))
+        self.init(keyBeforeStart: try bound(start, "start").flatMap(Self.predecessor), end: try bound(end, "end"))
     }
 
     /// Requests a page of keys from the node, and restricts it to the range.
     func page(for request: ListRequest, from node: any NodeService) async -> ListReply {
         var request: ListRequest = request
-        if let before { request.after = max(request.after ?? before, before) }
+        if let keyBeforeStart { request.after = max(request.after ?? keyBeforeStart, keyBeforeStart) }
         var page: ListReply = await node.list(request)
         guard let end else { return page }
         page.entries.removeAll { $0.key >= end }
@@ -47,6 +47,6 @@ package struct KeyRange: Sendable {
         // surrogate, so U+D7FF is used instead.
         guard last > 1 else { return scalars.isEmpty ? nil : Key(unchecked: Array(String(scalars).utf8)) }
         scalars.append(Unicode.Scalar(last - 1) ?? "\u{D7FF}")
-        return Listing.last(in: Array(String(scalars).utf8))
+        return Listing.greatestKey(withPrefix: Array(String(scalars).utf8))
     }
 }

@@ -11,21 +11,21 @@ internal import Synchronization
 /// itself. The node is private, so these checks cannot be bypassed. All listeners of a node share one service, so the
 /// service's limits apply to all listeners together.
 ///
-/// Timeouts are in milliseconds. A method that throws has applied nothing. A `lease` must come from `responses`: the
-/// service reserves memory in the lease for the returned values, and the front end adds the cost of encoding them.
+/// Timeouts are in milliseconds. A method that throws has applied nothing. A `lease` must come from `responseBudget`:
+/// the service reserves memory in the lease for the returned values, and the front end adds the cost of encoding them.
 public final class KeyService: Sendable {
     package typealias FrontEndMetrics = @Sendable () -> (counters: [NodeStatus.Counter], gauges: [NodeStatus.Counter])
 
     /// The node's name in the configuration.
     package let name: String
-    package let responses: MemoryBudget
+    package let responseBudget: MemoryBudget
     package let backups: BackupService
 
     private let node: any NodeService
     private let rules: RequestRules
     private let now: @Sendable () -> UInt64
     private let frontEndMetrics: FrontEndMetrics
-    private let watches: StreamLimit
+    private let watchLimit: StreamLimit
     private let isStopping = Atomic(false)
     private let localReads = ReadQueue(concurrency: 64)
     /// Limits concurrent replica comparisons, in which each replica sends its whole value.
@@ -35,7 +35,7 @@ public final class KeyService: Sendable {
     private let keyListings = ReadQueue(concurrency: 128)
     /// Limits concurrent prefix scans. Each prefix delete has hundreds of operations in flight.
     private let prefixScans = ReadQueue(concurrency: 16)
-    private let readerBatches: ReaderBatches = ReaderBatches()
+    private let readOnlyBatches: ReadOnlyBatchLimiter = ReadOnlyBatchLimiter()
 
     /// - Parameter now: the time in milliseconds since 1970, for expiry.
     package init(
@@ -49,8 +49,8 @@ public final class KeyService: Sendable {
         name = node.name
         rules = RequestRules(node: node, maximumRedisValueLength: maximumRedisValueLength, now: now)
         backups = BackupService(node: node, rules: rules)
-        responses = MemoryBudget(limit: maximumResponseBytes)
-        watches = StreamLimit(maximumWatches)
+        responseBudget = MemoryBudget(limit: maximumResponseBytes)
+        watchLimit = StreamLimit(maximumWatches)
     }
 
     /// The cluster level, as far as this node knows.
@@ -99,7 +99,7 @@ public final class KeyService: Sendable {
     @usableFromInline
     func admitIfLarge(_ result: OperationResult, _ grant: Grant) -> (result: OperationResult, lease: MemoryLease)? {
         guard result.outcome.valueBytes > MemoryBudget.exemptBytes else { return nil }
-        let lease = MemoryLease(responses, reader: grant.reader)
+        let lease = MemoryLease(responseBudget, readOnlyTokenName: grant.readOnlyTokenName)
         return (lease.admit(result), lease)
     }
 
@@ -132,7 +132,7 @@ public final class KeyService: Sendable {
     }
 
     /// Reads this node's own replica, which may be stale. Returns `nil` if the key is absent, deleted or expired.
-    package func local(_ key: Key, as grant: Grant, lease: MemoryLease) async throws(ServiceError) -> Record? {
+    package func readLocal(_ key: Key, as grant: Grant, lease: MemoryLease) async throws(ServiceError) -> Record? {
         try rules.authorize(key.bytes, grant)
         try await localReads.enter(as: grant)
         defer { localReads.leave(as: grant) }
@@ -141,7 +141,7 @@ public final class KeyService: Sendable {
         guard let record, let value = record.value, record.expiresAt == 0 || record.expiresAt > now() else {
             return nil
         }
-        guard lease.add(value.count) else { throw .responsesFull }
+        guard lease.add(value.count) else { throw .responseBudgetExhausted }
         return record
     }
 
@@ -157,7 +157,7 @@ public final class KeyService: Sendable {
 
     // MARK: Several keys
 
-    /// Starts independent operations, which run concurrently and are not atomic. Unless this throws, `started` is
+    /// Starts independent operations, which run concurrently and are not atomic. Unless this throws, `onStart` is
     /// called once, on any thread.
     /// - Parameters:
     ///   - isOrdered: whether operations on the same key run one after another.
@@ -165,21 +165,23 @@ public final class KeyService: Sendable {
     ///     applied.
     package func startBatch(
         _ operations: [Operation], isOrdered: Bool, timeout: Int, as grant: Grant, lease: MemoryLease,
-        started: @escaping @Sendable (Result<BatchRun, ServiceError>) -> Void
+        onStart: @escaping @Sendable (Result<BatchRun, ServiceError>) -> Void
     ) throws(ServiceError) {
         try rules.check(batch: operations, timeout: timeout, grant)
         // Reserve memory for the results first, because the results of writes cannot be rejected afterwards.
-        guard lease.add(operations.reduce(0) { $0 + ($1.key?.bytes.count ?? 0) + 128 }) else { throw .responsesFull }
+        guard lease.add(operations.reduce(0) { $0 + ($1.key?.bytes.count ?? 0) + 128 }) else {
+            throw .responseBudgetExhausted
+        }
         // If values can be very large, an ordered batch has fewer operations in flight. An unordered batch keeps the
         // full window, because it is treated like separate requests.
         var window: Int = BatchRun.window
         if isOrdered {
-            let longest: Int = valueLimits.limit(forAnyOf: operations.compactMap { $0.key })
-            window = min(max(1, (64 << 20) / max(1, longest)), window)
+            let maximumValueBytes: Int = valueLimits.limit(forAnyOf: operations.compactMap { $0.key })
+            window = min(max(1, (64 << 20) / max(1, maximumValueBytes)), window)
         }
         let deadline = BatchDeadline(milliseconds: timeout, from: .now)
-        readerBatches.admit(operations.count, as: grant) { [node, window] admission in
-            started(
+        readOnlyBatches.admit(operations.count, as: grant) { [node, window] admission in
+            onStart(
                 admission.map { release in
                     BatchRun(
                         operations, on: node, isOrdered: isOrdered, window: window, deadline: deadline, lease: lease,
@@ -197,7 +199,7 @@ public final class KeyService: Sendable {
         session operations: [SessionOperation], ttl: Double, timeout: Int, as grant: Grant, lease: MemoryLease
     ) async throws(ServiceError) -> [SessionResult] {
         try rules.check(session: operations, ttl: ttl, timeout: timeout, grant)
-        guard lease.add(operations.reduce(0) { $0 + $1.key.bytes.count + 128 }) else { throw .responsesFull }
+        guard lease.add(operations.reduce(0) { $0 + $1.key.bytes.count + 128 }) else { throw .responseBudgetExhausted }
         return await SessionRun(
             node: node, expiresAt: now() + UInt64(ttl * 1_000), deadline: .now + .milliseconds(timeout), lease: lease
         ).run(operations)
@@ -217,7 +219,7 @@ public final class KeyService: Sendable {
         transaction.readLimit = nil
         TransactionRun(
             service: node, transaction: transaction, valueLimits: valueLimits, lease: lease,
-            expansion: max(1, expansion), completion: completion
+            encodingExpansion: max(1, expansion), completion: completion
         ).start(timeout: timeout)
     }
 
@@ -231,7 +233,7 @@ public final class KeyService: Sendable {
     /// - Returns: the progress, and any failure: a rejection if nothing was deleted, or the unknown outcome of a
     ///   delete.
     package func scan(
-        _ prefix: [UInt8], range: KeyRange = .all, after: Key?, pass: PrefixPass = .only, _ action: PrefixAction,
+        _ prefix: [UInt8], range: KeyRange = .all, after: Key?, pass: PrefixPass = .single, _ action: PrefixAction,
         timeout: Int, as grant: Grant
     ) async throws(ServiceError) -> (PrefixProgress, failure: Outcome?) {
         try rules.check(prefix: prefix, isWrite: action != .count, timeout: timeout, grant)
@@ -246,16 +248,16 @@ public final class KeyService: Sendable {
         _ query: ListingQuery, as grant: Grant, lease: MemoryLease
     ) async throws(ServiceError) -> Listing {
         try rules.check(listing: query, grant)
-        let queue = query.values ? valueListings : keyListings
+        let queue = query.includesValues ? valueListings : keyListings
         try await queue.enter(as: grant)
         defer { queue.leave(as: grant) }
         let listing = await Listing(query, from: node)
-        guard !listing.isEmpty || listing.incomplete.isEmpty else {
-            let count = listing.incomplete.count
+        guard !listing.isEmpty || listing.unavailablePartitions.isEmpty else {
+            let count = listing.unavailablePartitions.count
             let subject = count == 1 ? "1 partition is" : "\(count) partitions are"
             throw ServiceError(.noPartition, "no keys were found, but \(subject) unavailable; retry later")
         }
-        guard !query.values || lease.add(listing.valueBytes) else { throw .responsesFull }
+        guard !query.includesValues || lease.add(listing.valueBytes) else { throw .responseBudgetExhausted }
         return listing
     }
 
@@ -272,11 +274,11 @@ public final class KeyService: Sendable {
             // The controller tries the next node when it receives this code.
             throw ServiceError(.notReady, "\(name) cannot serve watches: \(condition.message). Use another node")
         }
-        let place: StreamLimit.Permit
-        do { place = try watches.acquirePermit(for: grant) } catch {
+        let permit: StreamLimit.Permit
+        do { permit = try watchLimit.acquirePermit(for: grant) } catch {
             throw ServiceError(.tooManyStreams, error.message)
         }
-        return AdmittedWatch(node: node, request: request, place: place) {
+        return AdmittedWatch(node: node, request: request, permit: permit) {
             !self.isStopping.load(ordering: .relaxed) && isStillGranted()
         }
     }

@@ -18,30 +18,31 @@ struct KeyWrite {
             return await send(operation, timeout)
         }
         let deadline = ContinuousClock.now + .milliseconds(timeout)
-        var left = timeout
-        while left > 0 {
-            let found = await service.read(key, timeout: left) { result -> OperationResult in
+        var remainingMilliseconds = timeout
+        while remainingMilliseconds > 0 {
+            let readResult = await service.read(key, timeout: remainingMilliseconds) { result -> OperationResult in
                 // Only the version and the expiry are needed while the write is in flight.
                 guard case .value(var record) = result.outcome else { return result }
                 record.value = []
                 return OperationResult(outcome: .value(record), leader: result.leader)
             }
             let (current, expiresAt): (Version?, UInt64)
-            switch found.outcome {
+            switch readResult.outcome {
             case .value(let record): (current, expiresAt) = (record.version, record.expiresAt)
             case .absent: (current, expiresAt) = (nil, 0)
-            default: return (found, nil)
+            default: return (readResult, nil)
             }
             guard condition.holds(for: current) else {
-                return (OperationResult(outcome: .conditionFailed(current: current), leader: found.leader), nil)
+                return (OperationResult(outcome: .conditionFailed(current: current), leader: readResult.leader), nil)
             }
-            let unchanged = current.map { Condition.version([$0]) } ?? .absent
-            let sent = await send(.put(key, value: value, expiresAt: expiresAt, unchanged), left)
-            guard case .conditionFailed = sent.result.outcome else { return sent }
+            let ifUnchanged = current.map { Condition.version([$0]) } ?? .absent
+            let writeResult = await send(
+                .put(key, value: value, expiresAt: expiresAt, ifUnchanged), remainingMilliseconds)
+            guard case .conditionFailed = writeResult.result.outcome else { return writeResult }
             // A concurrent write changed the key, and possibly its expiry, so retry.
-            left = Int((deadline - .now) / .milliseconds(1))
+            remainingMilliseconds = Int((deadline - .now) / .milliseconds(1))
         }
-        return (OperationResult(outcome: .refused(.timeout), leader: nil), nil)
+        return (OperationResult(outcome: .rejected(.timeout), leader: nil), nil)
     }
 
     private func send(_ operation: Operation, _ timeout: Int) async -> (result: OperationResult, path: WritePath?) {

@@ -8,37 +8,37 @@ package import KVProtocols
 package struct Listing: Sendable {
     /// The maximum number of pages that one listing requests from the node. If groups or deleted keys use up all of
     /// those pages, the client continues at `next`.
-    private static let maximumRounds = 32
+    private static let maximumNodePages = 32
 
     package private(set) var entries: [ListReply.Entry] = []
     /// The length of each entry's value before truncation, in bytes.
-    package private(set) var sizes: [Int] = []
+    package private(set) var valueSizes: [Int] = []
     /// The groups, each including its delimiter.
     package private(set) var prefixes: [[UInt8]] = []
     /// Unavailable partitions, whose keys are missing.
-    package private(set) var incomplete: Set<PartitionID> = []
+    package private(set) var unavailablePartitions: Set<PartitionID> = []
     private(set) var valueBytes = 0
 
     private let prefix: [UInt8]
     private let delimiter: [UInt8]?
-    private let preview: Int?
+    private let previewBytes: Int?
     private var after: Key?
     private var hasMore = true
     /// Whether the node's most recent page may have left this listing short, because groups, deleted keys or truncated
     /// values used it up. Another page may then add more entries.
-    private var skipped = false
+    private var needsAnotherPage = false
 
     init(_ query: ListingQuery, from node: any NodeService) async {
         prefix = query.prefix
         delimiter = query.delimiter
-        preview = query.preview
+        previewBytes = query.previewBytes
         after = query.after
-        for _ in 0..<Self.maximumRounds {
+        for _ in 0..<Self.maximumNodePages {
             let request = ListRequest(
-                prefix: prefix, after: after, limit: query.limit - count, values: query.values,
+                prefix: prefix, after: after, limit: query.limit - count, values: query.includesValues,
                 localOnly: query.isLocal)
             add(await query.range.page(for: request, from: node))
-            guard hasMore, count < query.limit, skipped else { return }
+            guard hasMore, count < query.limit, needsAnotherPage else { return }
         }
     }
 
@@ -48,17 +48,17 @@ package struct Listing: Sendable {
     private var count: Int { entries.count + prefixes.count }
 
     private mutating func add(_ page: ListReply) {
-        incomplete.formUnion(page.incomplete)
+        unavailablePartitions.formUnion(page.incomplete)
         hasMore = page.reach != nil
         // With a preview, a page from the node fills up with complete values, but this listing keeps only their first
         // bytes and so still has space.
-        skipped = page.entries.isEmpty || preview != nil
+        needsAnotherPage = page.entries.isEmpty || previewBytes != nil
         for entry in page.entries {
             guard let group = group(of: entry.key) else {
-                let bytes = min(entry.record.value?.count ?? 0, preview ?? .max)
-                guard valueBytes + bytes <= ServiceLimits.responseValueBytes || entries.isEmpty else {
+                let bytes = min(entry.record.value?.count ?? 0, previewBytes ?? .max)
+                guard valueBytes + bytes <= ServiceLimits.maximumResponseValueBytes || entries.isEmpty else {
                     hasMore = true
-                    skipped = false
+                    needsAnotherPage = false
                     return
                 }
                 valueBytes += bytes
@@ -67,20 +67,20 @@ package struct Listing: Sendable {
                 continue
             }
             if prefixes.last != group { prefixes.append(group) }
-            after = Listing.last(in: group)
-            skipped = true
+            after = Listing.greatestKey(withPrefix: group)
+            needsAnotherPage = true
         }
         // The next page begins after everything that was examined, not only after the last entry.
         if let reach = page.reach { after = max(after ?? reach, reach) }
     }
 
     private mutating func truncate(_ entry: ListReply.Entry) -> ListReply.Entry {
-        sizes.append(entry.record.value?.count ?? 0)
-        guard let preview, let value = entry.record.value, value.count > preview else { return entry }
+        valueSizes.append(entry.record.value?.count ?? 0)
+        guard let previewBytes, let value = entry.record.value, value.count > previewBytes else { return entry }
         // Avoids cutting inside a UTF-8 character, which has up to four bytes, so that truncated text stays valid.
-        let end = (max(1, preview - 3)...preview).last { value[$0] & 0xC0 != 0x80 }
+        let end = (max(1, previewBytes - 3)...previewBytes).last { value[$0] & 0xC0 != 0x80 }
         var entry = entry
-        entry.record.value = Array(value[..<(end ?? preview)])
+        entry.record.value = Array(value[..<(end ?? previewBytes)])
         return entry
     }
 
@@ -95,7 +95,7 @@ package struct Listing: Sendable {
     }
 
     /// The greatest key that starts with `group`, built by padding `group` with the greatest UTF-8 characters.
-    static func last(in group: [UInt8]) -> Key {
+    static func greatestKey(withPrefix group: [UInt8]) -> Key {
         var bytes = group
         while bytes.count < Key.maximumLength {
             switch Key.maximumLength - bytes.count {

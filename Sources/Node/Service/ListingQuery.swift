@@ -8,24 +8,24 @@ package struct ListingQuery: Sendable {
     let limit: Int
     /// `Listing.next` of the previous page.
     let after: Key?
-    let values: Bool
+    let includesValues: Bool
     /// If set, values are truncated to this many bytes.
-    let preview: Int?
+    let previewBytes: Int?
     /// Whether to read only this node's replicas.
     let isLocal: Bool
     let range: KeyRange
 
     package init(
-        prefix: [UInt8] = [], delimiter: [UInt8]? = nil, limit: Int, after: Key? = nil, values: Bool = false,
-        preview: Int? = nil, isLocal: Bool = false, range: KeyRange = .all
+        prefix: [UInt8] = [], delimiter: [UInt8]? = nil, limit: Int, after: Key? = nil, includesValues: Bool = false,
+        previewBytes: Int? = nil, isLocal: Bool = false, range: KeyRange = .all
     ) {
         self.range = range
         self.prefix = prefix
         self.delimiter = delimiter
         self.limit = limit
         self.after = after
-        self.values = values
-        self.preview = preview
+        self.includesValues = includesValues
+        self.previewBytes = previewBytes
         self.isLocal = isLocal
     }
 }

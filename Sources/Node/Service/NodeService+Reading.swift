@@ -4,13 +4,15 @@ internal import KVOperations
 internal import KVProtocols
 
 extension NodeService {
-    /// Reads a key, and returns the result of `keep`. That closure runs as soon as the value arrives and can drop the
-    /// value, so that values do not pile up while their tasks wait to be resumed.
-    func read<Kept: Sendable>(_ key: Key, timeout: Int, keep: @escaping @Sendable (OperationResult) -> Kept) async
-        -> Kept
+    /// Reads a key, and returns the result of `transform`. That closure runs as soon as the value arrives and can drop
+    /// the value, so that values do not pile up while their tasks wait to be resumed.
+    func read<Transformed: Sendable>(
+        _ key: Key, timeout: Int, transform: @escaping @Sendable (OperationResult) -> Transformed
+    ) async
+        -> Transformed
     {
         await withCheckedContinuation { continuation in
-            submit(.get(key), timeoutMilliseconds: timeout) { continuation.resume(returning: keep($0)) }
+            submit(.get(key), timeoutMilliseconds: timeout) { continuation.resume(returning: transform($0)) }
         }
     }
 }
@@ -22,6 +24,6 @@ extension MemoryLease {
         // The reservation includes the response's other fields, so that an admitted value is rarely rejected after it
         // was encoded.
         return add(result.outcome.valueBytes + 256)
-            ? result : OperationResult(outcome: .refused(.overloaded), leader: result.leader)
+            ? result : OperationResult(outcome: .rejected(.overloaded), leader: result.leader)
     }
 }

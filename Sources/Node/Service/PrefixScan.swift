@@ -6,9 +6,9 @@ package import KVProtocols
 /// the delete then makes two passes.
 package enum PrefixPass: UInt8, Sendable {
     /// The normal, single pass: no page has lacked a partition so far.
-    case only = 0
+    case single = 0
     /// The first of two passes, which deletes the keys that can be listed, to free space.
-    case freeing = 1
+    case freeingSpace = 1
     /// The second of two passes, which restarts before the first page that lacked a partition, and requires complete
     /// pages.
     case final = 2
@@ -24,15 +24,16 @@ package struct PrefixProgress: Hashable, Sendable {
     package var count = 0
     /// The key up to which all keys have been processed; `nil` if none have.
     package var after: Key?
-    package var pass = PrefixPass.only
+    package var pass = PrefixPass.single
     package var isComplete = false
 }
 
 /// Counts or deletes the keys with a prefix, page by page, for a fraction of the request's timeout.
 struct PrefixScan: Sendable {
     /// The position before the first page that was incomplete, and the error for that page.
-    private typealias Blockage = (after: Key?, error: ServiceError)
+    private typealias IncompletePage = (after: Key?, error: ServiceError)
 
+    /// The maximum number of deletes in flight, for all scans together.
     private static let concurrency = 256
     private static let retryInterval = Duration.milliseconds(50)
 
@@ -41,7 +42,7 @@ struct PrefixScan: Sendable {
     private let range: KeyRange
     /// The queue that admits all prefix scans. The running scans divide `concurrency` among themselves, so that
     /// together they leave most of the `max_inflight` limit to other clients.
-    private let scans: ReadQueue
+    private let scanQueue: ReadQueue
     /// The time after which no page is requested. It is well before the deadline, because clients give up on a read
     /// long before its timeout.
     private let pageCutoff: ContinuousClock.Instant
@@ -52,11 +53,11 @@ struct PrefixScan: Sendable {
 
     /// Creates a scan whose timeout starts now.
     /// - Parameter timeout: in milliseconds.
-    init(node: any NodeService, prefix: [UInt8], range: KeyRange, timeout: Int, among scans: ReadQueue) {
+    init(node: any NodeService, prefix: [UInt8], range: KeyRange, timeout: Int, among scanQueue: ReadQueue) {
         let (now, limit) = (ContinuousClock.now, Duration.milliseconds(timeout))
         self.node = node
         self.prefix = prefix
-        self.scans = scans
+        self.scanQueue = scanQueue
         self.range = range
         pageCutoff = now + limit / 5
         deleteCutoff = now + limit / 2
@@ -70,48 +71,48 @@ struct PrefixScan: Sendable {
     func run(from start: PrefixProgress, deletes: Bool) async throws(ServiceError) -> (
         PrefixProgress, failure: Outcome?
     ) {
-        var blocked: Blockage?
-        var (progress, failure) = try await runPasses(from: start, deletes: deletes, blocked: &blocked)
-        guard let blocked, node.level < ClusterLevel.prefixPasses else { return (progress, failure) }
+        var firstIncomplete: IncompletePage?
+        var (progress, failure) = try await runPasses(from: start, deletes: deletes, firstIncomplete: &firstIncomplete)
+        guard let firstIncomplete, node.level < ClusterLevel.prefixPasses else { return (progress, failure) }
         // The next request may reach an older node, which does not support passes. That request continues after the
         // last complete page.
-        if progress.pass == .freeing { progress.after = blocked.after }
-        progress.pass = .only
-        guard progress != start || failure != nil else { throw blocked.error }
+        if progress.pass == .freeingSpace { progress.after = firstIncomplete.after }
+        progress.pass = .single
+        guard progress != start || failure != nil else { throw firstIncomplete.error }
         return (progress, failure)
     }
 
     private func runPasses(
-        from start: PrefixProgress, deletes: Bool, blocked: inout Blockage?
+        from start: PrefixProgress, deletes: Bool, firstIncomplete: inout IncompletePage?
     ) async throws(ServiceError) -> (PrefixProgress, failure: Outcome?) {
         var progress = start
         var hasAdvanced: Bool { progress.count > 0 || progress.after != start.after }
         repeat {
             var request = ListRequest(
-                prefix: prefix, after: progress.after, limit: ServiceLimits.pageSizes.upperBound, values: false,
+                prefix: prefix, after: progress.after, limit: ServiceLimits.pageSizeRange.upperBound, values: false,
                 localOnly: false)
             request.acceptsUncommitted = deletes && progress.pass != .final
             let page = await range.page(for: request, from: node)
             if !page.incomplete.isEmpty {
                 guard request.acceptsUncommitted, page.isBlockedBySpace else {
                     if hasAdvanced { break }
-                    throw Self.unavailable(page)
+                    throw Self.unavailableError(page)
                 }
-                if progress.pass == .only { blocked = (progress.after, Self.unavailable(page)) }
-                progress.pass = .freeing
+                if progress.pass == .single { firstIncomplete = (progress.after, Self.unavailableError(page)) }
+                progress.pass = .freeingSpace
             }
-            let before = progress.count
+            let countBefore = progress.count
             if !deletes {
                 progress.count += page.entries.count
             } else if let failure = await delete(page.entries, &progress) {
-                guard case .refused = failure, hasAdvanced else { return (progress, failure) }
+                guard case .rejected = failure, hasAdvanced else { return (progress, failure) }
                 // Keys whose deletes are waiting for space must not block the deletes that free space.
-                guard progress.pass == .freeing, progress.count > before else { break }
+                guard progress.pass == .freeingSpace, progress.count > countBefore else { break }
             }
             progress.after = page.reach
             guard page.reach == nil else { continue }
-            if progress.pass == .freeing {
-                (progress.pass, progress.after) = (.final, blocked?.after)
+            if progress.pass == .freeingSpace {
+                (progress.pass, progress.after) = (.final, firstIncomplete?.after)
             } else {
                 progress.isComplete = true
             }
@@ -119,7 +120,7 @@ struct PrefixScan: Sendable {
         return (progress, nil)
     }
 
-    private static func unavailable(_ page: ListReply) -> ServiceError {
+    private static func unavailableError(_ page: ListReply) -> ServiceError {
         let advice =
             page.isBlockedBySpace
             ? "earlier writes may be waiting for space on full disks. Delete more keys or free disk space, then retry"
@@ -132,9 +133,9 @@ struct PrefixScan: Sendable {
     /// Deletes the entries, advances `progress.after` over those before the first failed delete, and returns the most
     /// serious failure.
     private func delete(_ entries: [ListReply.Entry], _ progress: inout PrefixProgress) async -> Outcome? {
-        let concurrency = max(1, Self.concurrency / max(1, scans.running))
+        let concurrency = max(1, Self.concurrency / max(1, scanQueue.runningCount))
         let outcomes = await withTaskGroup(of: (Int, Outcome).self) { group in
-            var outcomes = [Outcome](repeating: .refused(.timeout), count: entries.count)
+            var outcomes = [Outcome](repeating: .rejected(.timeout), count: entries.count)
             for (index, entry) in entries.enumerated() {
                 if index >= concurrency, let (done, outcome) = await group.next() { outcomes[done] = outcome }
                 guard ContinuousClock.now < deleteCutoff else { break }
@@ -148,7 +149,7 @@ struct PrefixScan: Sendable {
             switch outcome {
             case .written: progress.count += 1
             case .conditionFailed(current: nil), .absent: break
-            case .refused: failure = failure ?? outcome
+            case .rejected: failure = failure ?? outcome
             default: failure = outcome
             }
             if failure == nil { progress.after = entry.key }
@@ -162,13 +163,13 @@ struct PrefixScan: Sendable {
         var condition = Condition.version([entry.record.version])
         while true {
             let timeout = Int((deadline - .now) / .milliseconds(1))
-            guard timeout > 0 else { return .refused(.timeout) }
+            guard timeout > 0 else { return .rejected(.timeout) }
             let outcome = await node.execute(.delete(entry.key, condition), timeoutMilliseconds: timeout).outcome
             switch outcome {
             case .conditionFailed(current: _?) where condition != .present:
                 condition = .present
             // A full disk or write buffer accepts more deletes after its next flush.
-            case .refused where ContinuousClock.now + Self.retryInterval < deleteCutoff:
+            case .rejected where ContinuousClock.now + Self.retryInterval < deleteCutoff:
                 do { try await Task.sleep(for: Self.retryInterval) } catch { return outcome }
             default:
                 return outcome

@@ -4,19 +4,20 @@ internal import KVSystem
 internal import Synchronization
 
 /// Limits the concurrency of reads whose size is unknown until they have been loaded. Further reads wait in arrival
-/// order, but a read is passed over while its read-only token has used up its share of the slots (see `Shares`). The
-/// server's connection limit bounds the number of waiting reads.
+/// order, but a read is passed over while its read-only token has used up its share of the slots (see `PoolShares`).
+/// The server's connection limit bounds the number of waiting reads.
 final class ReadQueue: Sendable {
     private struct Waiter {
+        /// The waiter's number in arrival order.
         let ticket: UInt64
         let continuation: CheckedContinuation<Void, Never>
     }
 
     private struct State {
-        var shares: Shares
-        /// The waiting reads, keyed by `Grant.reader`. No list is empty.
+        var shares: PoolShares
+        /// The waiting reads, keyed by `Grant.readOnlyTokenName`. No list is empty.
         var waiting: [String?: [Waiter]] = [:]
-        var tickets: UInt64 = 0
+        var lastTicket: UInt64 = 0
 
         /// Assigns slots to the waiters whose share allows it, oldest first, and returns those waiters.
         mutating func admit() -> [Waiter] {
@@ -37,10 +38,10 @@ final class ReadQueue: Sendable {
 
     init(concurrency: Int, maximumWait: Duration = .seconds(2)) {
         self.maximumWait = maximumWait
-        state = Mutex(State(shares: Shares(limit: concurrency)))
+        state = Mutex(State(shares: PoolShares(limit: concurrency)))
     }
 
-    var running: Int { state.locked { $0.shares.total } }
+    var runningCount: Int { state.locked { $0.shares.total } }
 
     /// Waits for a slot, which the caller must release with `leave`.
     /// - Throws: `.overloaded` if the slot became free only after `maximumWait`.
@@ -48,9 +49,9 @@ final class ReadQueue: Sendable {
         let deadline = ContinuousClock.now + maximumWait
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             update { state in
-                state.tickets += 1
-                state.waiting[grant.reader, default: []].append(
-                    Waiter(ticket: state.tickets, continuation: continuation))
+                state.lastTicket += 1
+                state.waiting[grant.readOnlyTokenName, default: []].append(
+                    Waiter(ticket: state.lastTicket, continuation: continuation))
             }
         }
         guard ContinuousClock.now >= deadline else { return }
@@ -58,7 +59,7 @@ final class ReadQueue: Sendable {
         throw ServiceError(.overloaded, "too many reads of this kind are waiting on this node; retry later")
     }
 
-    func leave(as grant: Grant) { update { $0.shares.add(-1, for: grant.reader) } }
+    func leave(as grant: Grant) { update { $0.shares.add(-1, for: grant.readOnlyTokenName) } }
 
     private func update(_ change: (inout State) -> Void) {
         let admitted = state.locked { state in

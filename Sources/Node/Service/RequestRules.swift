@@ -6,11 +6,11 @@ internal import KVSecurity
 /// Checks requests against permissions, limits and the cluster level, in that order.
 final class RequestRules: Sendable {
     /// How far the clock may step back between computing an expiry and checking it, in milliseconds.
-    private static let clockTolerance: UInt64 = 3_600_000
+    private static let clockToleranceMilliseconds: UInt64 = 3_600_000
     /// The maximum TTL of a key that `kv status --probe` writes, in milliseconds. Backups omit those keys, so no
     /// long-lived data may be stored under their prefix.
     private static let maximumProbeTTLMilliseconds: UInt64 = 200_000
-    private static let reservedPrefix = ServiceError(
+    private static let reservedPrefixError = ServiceError(
         .badParameter, "the key's prefix is reserved for `kv status --probe`; use another key")
 
     let valueLimits: ValueLimits
@@ -36,31 +36,31 @@ final class RequestRules: Sendable {
 
     func check(_ operation: Operation, timeout: Int, _ grant: Grant) throws(ServiceError) {
         try authorize(operation, grant)
-        try require(timeout, in: ServiceLimits.timeouts, "the timeout in milliseconds")
+        try require(timeout, in: ServiceLimits.timeoutRange, "the timeout in milliseconds")
         try checkLimits(operation)
     }
 
     func check(batch: [Operation], timeout: Int, _ grant: Grant) throws(ServiceError) {
         for operation in batch { try authorize(operation, grant) }
-        try require(timeout, in: ServiceLimits.timeouts, "the timeout in milliseconds")
-        try require(batch.count, in: 0...ServiceLimits.batchOperations, "the number of operations in a batch")
+        try require(timeout, in: ServiceLimits.timeoutRange, "the timeout in milliseconds")
+        try require(batch.count, in: 0...ServiceLimits.maximumBatchOperations, "the number of operations in a batch")
         for operation in batch { try checkLimits(operation) }
     }
 
     func check(session: [SessionOperation], ttl: Double, timeout: Int, _ grant: Grant) throws(ServiceError) {
         try check(batch: session.map(\.asWrite), timeout: timeout, grant)
-        guard ServiceLimits.sessionTTLs.contains(ttl) else {
+        guard ServiceLimits.sessionTTLRange.contains(ttl) else {
             throw ServiceError(.badParameter, "the ttl of a session must be from 1 second to 100 years")
         }
         var keys: Set<Key> = []
         for operation in session where !keys.insert(operation.key).inserted {
             throw ServiceError(.duplicateKey, "the key \"\(operation.key)\" appears twice; use one operation per key")
         }
-        for case .put(_, let value) in session where value.count > ServiceLimits.sessionValueBytes {
+        for case .put(_, let value) in session where value.count > ServiceLimits.maximumSessionValueBytes {
             throw ServiceError(
                 .valueTooLarge,
                 "the value is too large: it has \(value.count) bytes, and the limit in a session is "
-                    + "\(ServiceLimits.sessionValueBytes)")
+                    + "\(ServiceLimits.maximumSessionValueBytes)")
         }
     }
 
@@ -69,21 +69,21 @@ final class RequestRules: Sendable {
         let operations = transaction.then + transaction.otherwise
         for test in transaction.tests { try authorize(test.key.bytes, grant) }
         for operation in operations { try authorize(operation, grant) }
-        try require(timeout, in: ServiceLimits.timeouts, "the timeout in milliseconds")
+        try require(timeout, in: ServiceLimits.timeoutRange, "the timeout in milliseconds")
         try require(
             max(transaction.tests.count, transaction.then.count, transaction.otherwise.count),
-            in: 0...ServiceLimits.transactionOperations, "the length of each list in a transaction")
+            in: 0...ServiceLimits.maximumTransactionOperations, "the length of each list in a transaction")
         try checkBranch(transaction.then)
         try checkBranch(transaction.otherwise)
         try requireOneSlot(transaction.keys)
         var bytes = 0
         for case .put(_, let value, _, _) in operations { bytes += value.count }
         for test in transaction.tests { if case .value(let value) = test.expectation { bytes += value.count } }
-        guard bytes <= ServiceLimits.transactionValueBytes else {
+        guard bytes <= ServiceLimits.maximumTransactionValueBytes else {
             throw ServiceError(
                 .transactionTooLarge,
                 "the transaction is too large: its values total \(bytes) bytes, and the limit is "
-                    + "\(ServiceLimits.transactionValueBytes)")
+                    + "\(ServiceLimits.maximumTransactionValueBytes)")
         }
         try require(level: ClusterLevel.transactions, "transactions are not available")
         for operation in operations { try checkLimits(operation) }
@@ -91,21 +91,21 @@ final class RequestRules: Sendable {
 
     func check(prefix: [UInt8], isWrite: Bool, timeout: Int, _ grant: Grant) throws(ServiceError) {
         try authorize(prefix, isWrite: isWrite, grant)
-        try require(timeout, in: ServiceLimits.timeouts, "the timeout in milliseconds")
+        try require(timeout, in: ServiceLimits.timeoutRange, "the timeout in milliseconds")
         // A partial character would match keys that the client cannot have meant.
         guard isUTF8(prefix) else { throw ServiceError(.badParameter, "the prefix is not valid UTF-8") }
     }
 
     func check(listing: ListingQuery, _ grant: Grant) throws(ServiceError) {
         try authorize(listing.prefix, grant)
-        try require(listing.limit, in: ServiceLimits.pageSizes, "the limit of a listing")
+        try require(listing.limit, in: ServiceLimits.pageSizeRange, "the limit of a listing")
         if let delimiter = listing.delimiter {
-            try require(delimiter.count, in: ServiceLimits.delimiterBytes, "the delimiter's length in bytes")
+            try require(delimiter.count, in: ServiceLimits.delimiterLengthRange, "the delimiter's length in bytes")
             guard isUTF8(delimiter) else { throw ServiceError(.badParameter, "the delimiter is not valid UTF-8") }
         }
-        guard let preview = listing.preview else { return }
-        try require(preview, in: ServiceLimits.previewBytes, "the preview's length in bytes")
-        guard listing.values else {
+        guard let preview = listing.previewBytes else { return }
+        try require(preview, in: ServiceLimits.previewLengthRange, "the preview's length in bytes")
+        guard listing.includesValues else {
             throw ServiceError(.badParameter, "preview cannot be combined with values=false; remove one of them")
         }
     }
@@ -130,14 +130,14 @@ final class RequestRules: Sendable {
                     "the value is too large: it has \(value.count) bytes, and the limit is \(limit)")
             }
             if key.isProbe, expiresAt == 0 || expiresAt > now() + Self.maximumProbeTTLMilliseconds {
-                throw Self.reservedPrefix
+                throw Self.reservedPrefixError
             }
             if expiresAt == Operation.keptExpiry {
-                try require(level: ClusterLevel.keptExpiry, "keep_ttl is not available in batches and transactions")
+                try require(level: ClusterLevel.keepTTL, "keep_ttl is not available in batches and transactions")
             } else if expiresAt != 0 {
                 try checkExpiry(expiresAt)
             }
-        case .increment(let key, _, _) where key.isProbe: throw Self.reservedPrefix
+        case .increment(let key, _, _) where key.isProbe: throw Self.reservedPrefixError
         case .increment(_, _, let expiresAt) where expiresAt != 0:
             try checkExpiry(expiresAt)
             try require(level: ClusterLevel.expiringIncrements, "an increment cannot have a ttl")
@@ -146,7 +146,9 @@ final class RequestRules: Sendable {
     }
 
     private func checkExpiry(_ expiresAt: UInt64) throws(ServiceError) {
-        guard expiresAt > now() + UInt64(ServiceLimits.maximumTTL) * 1_000 + Self.clockTolerance else { return }
+        guard expiresAt > now() + UInt64(ServiceLimits.maximumTTL) * 1_000 + Self.clockToleranceMilliseconds else {
+            return
+        }
         throw ServiceError(.badParameter, "the ttl must be at most 100 years")
     }
 

@@ -44,5 +44,5 @@ public struct ServiceError: Error, Hashable, Sendable {
         }
     }
 
-    static let responsesFull = ServiceError(.overloaded, MemoryBudget.exhaustedMessage)
+    static let responseBudgetExhausted = ServiceError(.overloaded, MemoryBudget.exhaustedMessage)
 }

@@ -3,26 +3,29 @@
 package enum ServiceLimits {
     /// A request's default timeout, in milliseconds.
     package static let defaultTimeout = 5_000
-    package static let timeouts = 1...60_000
+    /// The allowed timeouts of a request, in milliseconds.
+    package static let timeoutRange = 1...60_000
     /// The maximum TTL in seconds: 100 years.
     package static let maximumTTL = 3_153_600_000.0
 
-    package static let batchOperations = 1_000
+    package static let maximumBatchOperations = 1_000
     /// The maximum size of the value of a session's key. It is limited because each renewal rewrites the value.
-    package static let sessionValueBytes: Int = 64 << 10
+    package static let maximumSessionValueBytes: Int = 64 << 10
     /// The allowed TTLs of a session, in seconds.
-    package static let sessionTTLs: ClosedRange<Double> = 1...maximumTTL
+    package static let sessionTTLRange: ClosedRange<Double> = 1...maximumTTL
     /// The allowed intervals between a watch's heartbeats, in seconds.
-    package static let heartbeats: ClosedRange<Int> = 1...60
+    package static let heartbeatIntervalRange: ClosedRange<Int> = 1...60
     /// The maximum length of a transaction's list of comparisons, and of each branch.
-    package static let transactionOperations = 128
+    package static let maximumTransactionOperations = 128
     /// The maximum total size of the values that a transaction writes or compares.
-    package static let transactionValueBytes = 1 << 20
+    package static let maximumTransactionValueBytes = 1 << 20
 
     /// The maximum total size of the values that one batch or listing returns. A single value may exceed this limit.
-    package static let responseValueBytes = 4 << 20
+    package static let maximumResponseValueBytes = 4 << 20
     /// The allowed numbers of keys and groups in a page.
-    package static let pageSizes = 1...1_000
-    package static let previewBytes = 1...4_096
-    package static let delimiterBytes = 1...16
+    package static let pageSizeRange = 1...1_000
+    /// The allowed lengths to which a listing may truncate values, in bytes.
+    package static let previewLengthRange = 1...4_096
+    /// The allowed lengths of a listing's delimiter, in bytes.
+    package static let delimiterLengthRange = 1...16
 }

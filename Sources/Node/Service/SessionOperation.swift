@@ -25,7 +25,7 @@ package enum SessionOperation: Sendable {
 
 package enum SessionResult: Sendable {
     /// The put or renewal is durable.
-    case held(SessionReceipt)
+    case stored(SessionReceipt)
     case deleted
     /// Nothing was written, because the client's receipt is outdated. The payload is the receipt of the stored record.
     /// If an earlier renewal by the client had an unknown outcome, this is that renewal's receipt.

@@ -8,7 +8,7 @@ internal import KVProtocols
 package struct SessionReceipt: Hashable, Sendable, LosslessStringConvertible {
     /// Renewals extend the expiry by a multiple of this many milliseconds, so that a renewal can be distinguished from
     /// another writer's put.
-    private static let step: UInt64 = 500
+    private static let renewalStepMilliseconds: UInt64 = 500
 
     /// The record's expiry time, in milliseconds since 1970.
     private(set) var expiresAt: UInt64
@@ -35,12 +35,16 @@ package struct SessionReceipt: Hashable, Sendable, LosslessStringConvertible {
     /// The receipt after a renewal that lasts at least until `time`. A renewal never shortens the expiry.
     func renewed(until time: UInt64) -> SessionReceipt {
         var renewed: SessionReceipt = self
-        if time > expiresAt { renewed.expiresAt += (time - expiresAt + Self.step - 1) / Self.step * Self.step }
+        if time > expiresAt {
+            renewed.expiresAt +=
+                (time - expiresAt + Self.renewalStepMilliseconds - 1) / Self.renewalStepMilliseconds
+                * Self.renewalStepMilliseconds
+        }
         return renewed
     }
 
     func mayBeRenewal(of earlier: SessionReceipt) -> Bool {
         valueHash == earlier.valueHash && expiresAt > earlier.expiresAt
-            && (expiresAt - earlier.expiresAt).isMultiple(of: Self.step)
+            && (expiresAt - earlier.expiresAt).isMultiple(of: Self.renewalStepMilliseconds)
     }
 }

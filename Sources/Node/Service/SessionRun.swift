@@ -18,11 +18,13 @@ struct SessionRun: Sendable {
     let lease: MemoryLease
 
     private var remainingMilliseconds: Int { max(1, Int((deadline - .now) / .milliseconds(1))) }
-    private var timeout: SessionResult { .failed(OperationResult(outcome: .refused(.timeout), leader: nil)) }
+    private var timedOutResult: SessionResult { .failed(OperationResult(outcome: .rejected(.timeout), leader: nil)) }
 
+    /// Runs the operations, and returns their results in the same order. In the task group, a `nil` result is a timer
+    /// tick that starts another window, and any other result starts one more operation.
     func run(_ operations: [SessionOperation]) async -> [SessionResult] {
         await withTaskGroup(of: (index: Int, result: SessionResult)?.self) { tasks in
-            var results = [SessionResult](repeating: timeout, count: operations.count)
+            var results = [SessionResult](repeating: timedOutResult, count: operations.count)
             var unstarted: Range<Int> = operations.indices
             tasks.addTask { nil }
             while let finished = await tasks.next() {
@@ -46,7 +48,7 @@ struct SessionRun: Sendable {
         while ContinuousClock.now < deadline {
             if let result = await attempt(operation) { return result }
         }
-        return timeout
+        return timedOutResult
     }
 
     /// Runs the operation once. Returns `nil` if the key's version changed between the read and the write.
@@ -54,35 +56,40 @@ struct SessionRun: Sendable {
         switch operation {
         case .put(let key, let value):
             let receipt = SessionReceipt(value: value, expiresAt: expiresAt)
-            return await write(.put(key, value: value, expiresAt: expiresAt, .none), onSuccess: .held(receipt))
+            return await write(.put(key, value: value, expiresAt: expiresAt, .none), onSuccess: .stored(receipt))
         case .renew(let key, let receipt):
-            return await ifHeld(key, by: receipt) { value, version in
+            return await withRecord(key, matching: receipt) { value, version in
                 let renewed: SessionReceipt = receipt.renewed(until: expiresAt)
-                guard renewed != receipt else { return .held(receipt) }
+                guard renewed != receipt else { return .stored(receipt) }
                 let condition: Condition =
                     node.level >= ClusterLevel.silentRenewals ? .renewal(version) : .version([version])
                 return await write(
-                    .put(key, value: value, expiresAt: renewed.expiresAt, condition), onSuccess: .held(renewed))
+                    .put(key, value: value, expiresAt: renewed.expiresAt, condition), onSuccess: .stored(renewed))
             }
         case .delete(let key, let receipt):
-            return await ifHeld(key, by: receipt) { await write(.delete(key, .version([$1])), onSuccess: .deleted) }
+            return await withRecord(key, matching: receipt) {
+                await write(.delete(key, .version([$1])), onSuccess: .deleted)
+            }
         }
     }
 
-    private func ifHeld(
-        _ key: Key, by receipt: SessionReceipt, _ body: ([UInt8], Version) async -> SessionResult?
+    /// Reads the key, and calls `body` with its value and version if the stored record is the one that `receipt`
+    /// identifies. Otherwise returns the reason for the failure.
+    private func withRecord(
+        _ key: Key, matching receipt: SessionReceipt, _ body: ([UInt8], Version) async -> SessionResult?
     ) async -> SessionResult? {
         let result: OperationResult = await node.read(key, timeout: remainingMilliseconds) { result in
-            guard case .value(let record) = result.outcome, result.outcome.valueBytes > ServiceLimits.sessionValueBytes
+            guard case .value(let record) = result.outcome,
+                result.outcome.valueBytes > ServiceLimits.maximumSessionValueBytes
             else { return lease.admit(result) }
             return OperationResult(outcome: .conditionFailed(current: record.version), leader: result.leader)
         }
         // Only the read has been attempted, so the operation was certainly not applied.
-        if case .unknown = result.outcome { return timeout }
+        if case .unknown = result.outcome { return timedOutResult }
         guard case .value(let record) = result.outcome, let value = record.value else { return .failed(result) }
-        let found = SessionReceipt(value: value, expiresAt: record.expiresAt)
-        if found == receipt { return await body(value, record.version) }
-        if found.mayBeRenewal(of: receipt) { return .outdated(found) }
+        let currentReceipt = SessionReceipt(value: value, expiresAt: record.expiresAt)
+        if currentReceipt == receipt { return await body(value, record.version) }
+        if currentReceipt.mayBeRenewal(of: receipt) { return .outdated(currentReceipt) }
         return .failed(OperationResult(outcome: .conditionFailed(current: record.version), leader: result.leader))
     }
 

@@ -10,6 +10,8 @@ internal import KVProtocols
 /// that it may read. If it exceeds the limit, the leader rejects it without applying anything, and the transaction is
 /// resubmitted with a larger limit and reservation.
 struct TransactionRun: Sendable {
+    /// The read limits of successive attempts, in bytes. The attempt after these has no limit and reserves the worst
+    /// case.
     private static let readLimits: [UInt32] = [8 << 10, 128 << 10, 1 << 20]
 
     let service: any NodeService
@@ -17,7 +19,7 @@ struct TransactionRun: Sendable {
     let valueLimits: ValueLimits
     let lease: MemoryLease
     /// The worst-case ratio of a value's encoded length to its raw length.
-    let expansion: Int
+    let encodingExpansion: Int
     let completion: @Sendable (Outcome) -> Void
 
     /// Submits the transaction. `completion` receives the outcome.
@@ -31,10 +33,10 @@ struct TransactionRun: Sendable {
             }
             // Older nodes cannot parse a read limit, so nothing is reserved in advance, and the response counts against
             // the budget only once it has arrived.
-            if !lease.hasSpace() { return completion(.refused(.overloaded)) }
+            if !lease.hasSpace() { return completion(.rejected(.overloaded)) }
         }
         service.submit(operation, timeoutMilliseconds: timeout) { result in
-            completion(isWrite || lease.add(result.outcome.valueBytes) ? result.outcome : .refused(.overloaded))
+            completion(isWrite || lease.add(result.outcome.valueBytes) ? result.outcome : .rejected(.overloaded))
         }
     }
 
@@ -42,16 +44,16 @@ struct TransactionRun: Sendable {
         let bytes =
             limits.first.map { Int($0) }
             ?? max(Transaction.maximumReadBytes, valueLimits.limit(forAnyOf: transaction.keys))
-        lease.settle(at: 0)
-        guard lease.add(bytes * expansion) else { return completion(.refused(.overloaded)) }
+        lease.forceResize(to: 0)
+        guard lease.add(bytes * encodingExpansion) else { return completion(.rejected(.overloaded)) }
         var limited = transaction
         limited.readLimit = limits.first
-        let started = ContinuousClock.now
+        let startedAt = ContinuousClock.now
         service.submit(.transaction(limited), timeoutMilliseconds: timeout) { result in
-            guard case .refused(.tooLarge) = result.outcome, !limits.isEmpty else { return completion(result.outcome) }
-            let left = timeout - Int((ContinuousClock.now - started) / .milliseconds(1))
-            guard left > 0 else { return completion(.refused(.timeout)) }
-            attempt(limits.dropFirst(), timeout: left)
+            guard case .rejected(.tooLarge) = result.outcome, !limits.isEmpty else { return completion(result.outcome) }
+            let remainingMilliseconds = timeout - Int((ContinuousClock.now - startedAt) / .milliseconds(1))
+            guard remainingMilliseconds > 0 else { return completion(.rejected(.timeout)) }
+            attempt(limits.dropFirst(), timeout: remainingMilliseconds)
         }
     }
 }

@@ -6,7 +6,7 @@ import KVProtocols
 /// The ballast is the disk space that is preallocated for use on a full disk. `isBallastShort` means that part of it
 /// has been used and not restored, which is also a reason.
 struct Degradation {
-    private static let oversizedMilliseconds: UInt64 = 5_000
+    private static let oversizedErrorLifetimeMilliseconds: UInt64 = 5_000
 
     /// The path of the data directory, for error messages.
     private let path: String
@@ -21,7 +21,7 @@ struct Degradation {
     private(set) var isLowAfterDeletes: Bool = false
     /// The error while a peer keeps sending a write that does not fit on the disk, and the time at which the error
     /// expires.
-    private var oversized: (error: StorageError, untilMilliseconds: UInt64)?
+    private var oversizedWrite: (error: StorageError, untilMilliseconds: UInt64)?
     /// The error for the problem that the backend itself reported in its statistics, as of the last call of
     /// `NodeStorage.statistics`.
     private var backendDegradation: StorageError?
@@ -36,15 +36,16 @@ struct Degradation {
     /// copy the errors.
     @inline(__always) var hasReason: Bool {
         journalDegradation != nil || flushDegradation != nil || hangDegradation != nil || lowSpaceDegradation != nil
-            || oversized != nil || backendDegradation != nil
+            || oversizedWrite != nil || backendDegradation != nil
     }
 
     /// Returns the reason with the highest precedence, or `nil` if there is none.
     func reason(isBallastShort: Bool) -> StorageError? {
         journalDegradation ?? flushDegradation ?? hangDegradation ?? ballastDegradation(isBallastShort)
-            ?? lowSpaceDegradation ?? oversized?.error ?? backendDegradation
+            ?? lowSpaceDegradation ?? oversizedWrite?.error ?? backendDegradation
     }
 
+    /// Like `reason`, but while the backend hangs, returns only an error of the journal or the flush.
     func reasonBesidesHang(isBallastShort: Bool) -> StorageError? {
         hangDegradation == nil ? reason(isBallastShort: isBallastShort) : journalDegradation ?? flushDegradation
     }
@@ -52,43 +53,43 @@ struct Degradation {
     func isDiskLow(isBallastShort: Bool) -> Bool {
         guard journalDegradation == nil else { return false }
         if let flushDegradation { return flushDegradation.code == .full }
-        return lowSpaceDegradation != nil || oversized != nil || isBallastShort
+        return lowSpaceDegradation != nil || oversizedWrite != nil || isBallastShort
     }
 
     var isJournalBlocked: Bool { journalDegradation != nil }
 
     /// The error code of the current flush, if it has failed.
-    var flushFailure: StorageError.Code? { flushDegradation?.code }
+    var flushErrorCode: StorageError.Code? { flushDegradation?.code }
 
     var isBackendBlocked: Bool { (flushDegradation ?? hangDegradation) != nil }
 
     /// Records the journal's error, or `nil` when the journal accepts entries again.
-    mutating func noteJournal(_ error: StorageError?) { journalDegradation = error }
+    mutating func setJournalError(_ error: StorageError?) { journalDegradation = error }
 
     /// Records the flush's error, or `nil` when the flush has finished.
-    mutating func noteFlush(_ error: StorageError?) { flushDegradation = error }
+    mutating func setFlushError(_ error: StorageError?) { flushDegradation = error }
 
     /// Records the problem that the backend reports in its statistics. `notice` is empty if there is none.
-    mutating func noteBackend(_ notice: String) {
+    mutating func setBackendNotice(_ notice: String) {
         backendDegradation = notice.isEmpty ? nil : StorageError(.inUse, notice, path: path)
     }
 
-    static func resumingBytes(reserve: UInt64) -> UInt64 { reserve + reserve / 4 }
+    static func freeBytesToResumeWrites(reserve: UInt64) -> UInt64 { reserve + reserve / 4 }
 
     /// Compares the free bytes with the reserve. Once the disk is low on space, that state clears only when free space
     /// reaches 125% of the reserve. The extra 25% is waived once most of the data is deleted, because a small disk may
     /// not have that much space even when empty.
     /// - Parameter stored: the size of the backend's data, in bytes.
-    mutating func noteSpace(_ bytes: UInt64, reserve: UInt64, stored: UInt64 = 0) {
+    mutating func updateFreeSpace(_ freeBytes: UInt64, reserve: UInt64, stored: UInt64 = 0) {
         peakStoredBytes = lowSpaceDegradation == nil ? stored : max(peakStoredBytes, stored)
         let hasShrunk = stored < peakStoredBytes / 2
-        let needed = hasShrunk ? reserve : Self.resumingBytes(reserve: reserve)
-        isLowAfterDeletes = hasShrunk && bytes < needed
-        if bytes < (lowSpaceDegradation == nil ? reserve : needed) {
+        let needed = hasShrunk ? reserve : Self.freeBytesToResumeWrites(reserve: reserve)
+        isLowAfterDeletes = hasShrunk && freeBytes < needed
+        if freeBytes < (lowSpaceDegradation == nil ? reserve : needed) {
             lowSpaceDegradation = StorageError(
                 .full,
                 """
-                the disk is nearly full: \(bytes >> 20) MiB are free, and writes resume at \
+                the disk is nearly full: \(freeBytes >> 20) MiB are free, and writes resume at \
                 \((needed + (1 << 20) - 1) >> 20) MiB because of the reserve for deletes and repairs; free some space, \
                 delete keys (some plugins then need kv backend compact), or lower limits.disk_reserve_bytes
                 """, path: path)
@@ -97,14 +98,16 @@ struct Degradation {
         }
     }
 
-    mutating func noteNoSpace(for bytes: Int, nowMilliseconds: UInt64) {
+    mutating func recordOversizedWrite(of bytes: Int, nowMilliseconds: UInt64) {
         let message =
             "the disk is nearly full: a write of \(bytes >> 10) KiB does not fit; free disk space or delete keys"
-        oversized = (StorageError(.full, message, path: path), nowMilliseconds + Self.oversizedMilliseconds)
+        oversizedWrite = (
+            StorageError(.full, message, path: path), nowMilliseconds + Self.oversizedErrorLifetimeMilliseconds
+        )
     }
 
-    mutating func expire(nowMilliseconds: UInt64) {
-        if let until = oversized?.untilMilliseconds, nowMilliseconds >= until { oversized = nil }
+    mutating func expireOversizedWrite(nowMilliseconds: UInt64) {
+        if let until = oversizedWrite?.untilMilliseconds, nowMilliseconds >= until { oversizedWrite = nil }
     }
 
     /// Detects a hung backend. Backends wait for other programs' locks, and some, such as LMDB, do so without a timeout

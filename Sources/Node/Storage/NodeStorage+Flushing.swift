@@ -9,22 +9,22 @@ extension NodeStorage {
         case .durable(let position):
             guard failure == nil, position > durable else { return }
             durable = position
-            journal.pace()
+            journal.updatePacing()
             startPendingJob()
             // A flush that is blocked by a full disk can take in later deletes only while all entries are durable.
             // During a stream of deletes, this may be the only such moment.
-            if degradations.flushFailure != nil { startFlushIfDue() }
+            if degradations.flushErrorCode != nil { startFlushIfDue() }
         case .flushed(let position):
             finishFlush(at: position)
             startFlushIfDue()
         case .failed(let error):
             if failure == nil { failure = error }
         case .journalFull(let error):
-            degradations.noteJournal(error)
+            degradations.setJournalError(error)
         case .spaceReturned:
-            degradations.noteJournal(nil)
+            degradations.setJournalError(nil)
         case .flushFailed(let error):
-            degradations.noteFlush(error)
+            degradations.setFlushError(error)
         case .corruptState(let partition, _):
             // Rewrite the corrupt stored state from memory, because the next start would fail on it. The state in
             // memory is valid: it was verified when it was read, or was created by this process.
@@ -36,7 +36,7 @@ extension NodeStorage {
                 // leader sends a new transaction record.
             }
         case .prefetched:
-            view.prefetcher.collect()
+            view.prefetcher.collectCompletedReads()
         case .corruptRecord, .unreadable, .inconsistent, .unverified, .unreachable, .scrubbed, .expired:
             break  // `NodeCore` handles these events.
         }
@@ -45,12 +45,13 @@ extension NodeStorage {
     /// Advances the time, which comes from a monotonic clock, and starts a flush if one is due. Called about every
     /// 10 ms.
     public func tick(nowMilliseconds now: UInt64) {
-        schedule.tick(nowMilliseconds: now, appended: appended)
+        flushSchedule.tick(nowMilliseconds: now, appended: appended)
         unflushedBytesBeforeFull =
-            diskCondition == .writable ? view.journalBytes : min(unflushedBytesBeforeFull, view.journalBytes)
+            diskCondition == .writable
+            ? view.unflushedJournalBytes : min(unflushedBytesBeforeFull, view.unflushedJournalBytes)
         startFlushIfDue()
         pauseScrubIfBusy()
-        degradations.expire(nowMilliseconds: nowMilliseconds)
+        degradations.expireOversizedWrite(nowMilliseconds: nowMilliseconds)
         degradations.detectHang(nowMilliseconds: nowMilliseconds, batchTimeout: batchTimeout) { flusher.batchDuration }
         view.prefetcher.tick(now: now)
     }
@@ -63,28 +64,31 @@ extension NodeStorage {
     /// The pauses also leave most of the time to the journal and to clients.
     func startFlushIfDue() {
         guard failure == nil, !isStopped else { return }
-        let isStuck = mergeBlockedFlush()
+        let hasMergedBlockedFlush = mergeBlockedFlush()
         let hasManyChanges =
-            view.active.bytes > settings.overlayLimitBytes / 4 || view.active.journalBytes > settings.overlayLimitBytes
-            || isAheadOfFreeSpace
+            view.active.memoryBytes > settings.overlayLimitBytes / 4
+            || view.active.journalBytes > settings.overlayLimitBytes
+            || isOverUnflushedLimit
         guard !view.isFlushing else {
             if hasManyChanges {
-                flusher.raiseUrgency(isOver(settings.overlayLimitBytes / 2) ? .highest : .high)
-            } else if schedule.isQuiet {
+                flusher.raiseUrgency(exceedsOverlayLimit(settings.overlayLimitBytes / 2) ? .highest : .high)
+            } else if flushSchedule.isIdle {
                 // No writes are arriving, so the flusher need not pause to keep the disk free for the journal.
                 flusher.raiseUrgency(.high)
             }
             return
         }
-        guard !view.active.isEmpty, view.unsettled.isEmpty else { return }
+        guard !view.active.isEmpty, view.deferredLookups.isEmpty else { return }
         // On a full disk, changes are not left to accumulate, because the space that deletes free is needed now.
         guard
-            isStuck || hasManyChanges || schedule.isDue && (!schedule.isAccumulating || isDiskLow || degradation != nil)
+            hasMergedBlockedFlush || hasManyChanges
+                || flushSchedule.isFlushDue
+                    && (!flushSchedule.shouldKeepAccumulating || isDiskLow || degradation != nil)
         else {
             return
         }
-        schedule.beginFlush()
-        pendingJob = makeJob()
+        flushSchedule.beginFlush()
+        pendingFlushJob = makeFlushJob()
         commit()
         startPendingJob()
     }
@@ -94,10 +98,10 @@ extension NodeStorage {
     /// begins the merged flush immediately, because the journal may need a segment that only a flush can release.
     /// - Returns: whether a flush was merged.
     private func mergeBlockedFlush() -> Bool {
-        guard view.isFlushing, degradations.flushFailure == .full, pendingJob == nil, durable == appended,
-            !view.active.isEmpty, view.unsettled.isEmpty,
+        guard view.isFlushing, degradations.flushErrorCode == .full, pendingFlushJob == nil, durable == appended,
+            !view.active.isEmpty, view.deferredLookups.isEmpty,
             // Merge early if there are many deletes, so that they do not use up the journal's space before freeing any.
-            schedule.mayMergeFlush || view.active.journalBytes >= reserveUnit, flusher.withdrawJob()
+            flushSchedule.mayMergeFlush || view.active.journalBytes >= reserveUnit, flusher.withdrawJob()
         else { return false }
         view.cancelFlush()
         return true
@@ -105,30 +109,31 @@ extension NodeStorage {
 
     /// Freezes the write buffer's active generation, and returns a job that flushes it. The job covers the journal up
     /// to `appended`.
-    func makeJob() -> FlushJob {
+    func makeFlushJob() -> FlushJob {
         view.beginFlush()
         let generation = view.flushing
         var digests: [Int: PartitionDigest] = [:]
-        var newest: [Int: Version] = [:]
-        for partition in generation.touched {
-            newest[partition] = view.newest[partition]
+        var highestVersions: [Int: Version] = [:]
+        for partition in generation.changedPartitions {
+            highestVersions[partition] = view.highestVersions[partition]
             digests[partition] = view.digests[partition]
         }
         var job = FlushJob(
-            generation: generation, digests: digests, newest: newest,
+            generation: generation, digests: digests, highestVersions: highestVersions,
             checkpoint: StorageCheckpoint(
-                position: appended, directory: directory.identity, seed: settings.seed, partitions: view.states.count),
+                position: appended, directoryID: directory.identity, digestSeed: settings.seed,
+                partitionCount: view.states.count),
             limits: FlushJob.Limits(operations: settings.flushOperations, bytes: settings.flushBytes))
-        manifest.update(generation.touched, from: view, position: appended)
+        manifest.update(generation.changedPartitions, from: view, position: appended)
         // Below this cluster version, an older release could flush without updating the manifest.
         if level >= ClusterLevel.verification { job.manifest = manifest }
-        job.registerParts = view.registerParts
+        job.registerPartCounts = view.registerPartCounts
         for (partition, register) in generation.registers {
-            let parts = BackendRegister.parts(of: register.entries.reduce(64) { $0 + $1.bytes })
-            if parts > 1 { view.registerParts[partition] = max(parts, view.registerParts[partition] ?? 1) }
+            let parts = BackendRegister.partCount(forLength: register.entries.reduce(64) { $0 + $1.bytes })
+            if parts > 1 { view.registerPartCounts[partition] = max(parts, view.registerPartCounts[partition] ?? 1) }
         }
         job.largeMetadataBytes = reserveUnit
-        job.deletesFirst = degradations.flushFailure == .full
+        job.deletesFirst = degradations.flushErrorCode == .full
         return job
     }
 
@@ -136,22 +141,24 @@ extension NodeStorage {
     /// entries that the journal loses in a crash. Such entries were never acknowledged, and their positions would be
     /// reused.
     private func startPendingJob() {
-        guard let job = pendingJob, job.checkpoint.position <= durable else { return }
-        pendingJob = nil
-        flushFlag.set(true)
+        guard let job = pendingFlushJob, job.checkpoint.position <= durable else { return }
+        pendingFlushJob = nil
+        flushInProgress.set(true)
         flusher.start(job)
     }
 
     private func finishFlush(at position: UInt64) {
         guard view.isFlushing else { return }
-        schedule.finishFlush(pausedMilliseconds: flusher.pausedMilliseconds)
+        flushSchedule.finishFlush(pausedMilliseconds: flusher.pausedMilliseconds)
         // Notify the expiry search of expiring values after the flush and not at the put, because the search reads the
         // backend, which did not have the values until now.
-        for (partition, time) in view.flushing.expiring { expiry?.mark(PartitionID(UInt16(partition)), dueAt: time) }
+        for (partition, time) in view.flushing.earliestExpiryByPartition {
+            expirySearch?.scheduleSearch(PartitionID(UInt16(partition)), at: time)
+        }
         flusher.discard(view.endFlush())
-        flushed = position
-        flushFlag.set(false)
-        degradations.noteFlush(nil)
+        flushedPosition = position
+        flushInProgress.set(false)
+        degradations.setFlushError(nil)
         checkForLowDisk()
         journal.release(upTo: position)
     }

@@ -13,11 +13,11 @@ extension NodeStorage {
     /// Whether clients' writes should wait, because the overlay is at its limit, or frequent rewrites of one key have
     /// made the unflushed part of the journal grow far beyond that limit.
     public var isOverLimit: Bool {
-        isOver(settings.overlayLimitBytes)
+        exceedsOverlayLimit(settings.overlayLimitBytes)
     }
 
     /// Whether records from peers should wait, too. Like `isOverLimit`, but at twice the limit.
-    public var isFarOverLimit: Bool { isOver(2 * settings.overlayLimitBytes) }
+    public var isFarOverLimit: Bool { exceedsOverlayLimit(2 * settings.overlayLimitBytes) }
 
     /// Whether the backend currently accepts no writes and the overlay is full. Leadership should then move to other
     /// nodes.
@@ -26,21 +26,22 @@ extension NodeStorage {
     /// Whether a flush found corruption in the backend. Intact records can be read, but no writes may be accepted: the
     /// remedy is to start with an empty data directory, and entries that are only in the journal would be lost with the
     /// old directory.
-    public var isCorrupt: Bool { degradations.flushFailure == .damaged }
+    public var isCorrupt: Bool { degradations.flushErrorCode == .damaged }
 
     /// Whether clients' values should wait for a flush, because the disk may not have space for more unflushed writes.
-    package var isAheadOfFreeSpace: Bool { isAhead(times: 1) }
+    package var isOverUnflushedLimit: Bool { exceedsUnflushedLimit(times: 1) }
 
-    /// Whether peers' values should wait for a flush. Like `isAheadOfFreeSpace`, but at twice the limit.
-    package var isFarAheadOfFreeSpace: Bool { isAhead(times: 2) }
+    /// Whether peers' values should wait for a flush. Like `isOverUnflushedLimit`, but at twice the limit.
+    package var isFarOverUnflushedLimit: Bool { exceedsUnflushedLimit(times: 2) }
 
-    private func isAhead(times factor: Int) -> Bool {
-        view.journalBytes / factor > directory.ballast.maximumUnflushedBytes
-            || usesFilePerRecord && view.overlayEntries / factor > directory.ballast.maximumUnflushedFiles
+    private func exceedsUnflushedLimit(times factor: Int) -> Bool {
+        view.unflushedJournalBytes / factor > directory.ballast.maximumUnflushedBytes
+            || usesFilePerRecord && view.overlayEntryCount / factor > directory.ballast.maximumUnflushedFiles
     }
 
-    /// The size of one ballast file, which is also the unit of the other space reserves; see `Reserves.standardUnit`.
-    package var reserveUnit: Int { directory.ballast.pieceBytes }
+    /// The size of one ballast file, which is also the unit of the other space reserves; see
+    /// `Reserves.defaultUnitBytes`.
+    package var reserveUnit: Int { directory.ballast.fileBytes }
 
     /// The state of the disk. Reading it takes no lock.
     package var diskCondition: SpacePolicy.Disk {
@@ -53,48 +54,56 @@ extension NodeStorage {
     /// too large for the ballast.
     package func spacePolicy(for bytes: Int) -> SpacePolicy {
         SpacePolicy(
-            disk: diskCondition, buffer: !isOverLimit ? .below : isFarOverLimit ? .farOver : .over,
-            backlog: !isAheadOfFreeSpace ? .below : isFarAheadOfFreeSpace ? .farOver : .over,
+            disk: diskCondition,
+            writeBuffer: !isOverLimit ? .belowLimit : isFarOverLimit ? .overTwiceLimit : .overLimit,
+            flushBacklog: !isOverUnflushedLimit ? .belowLimit : isFarOverUnflushedLimit ? .overTwiceLimit : .overLimit,
             isFlushBlocked: degradations.isBackendBlocked, acceptsDeletesOnly: acceptsDeletesOnly,
             space: bytes > reserveUnit / 2 ? freeSpace : nil)
     }
 
     /// The disk's free and reserved space; `nil` if the disk does not report its size.
     package var freeSpace: FreeSpace? {
-        guard let space = directory.ballast.space else { return nil }
-        let files = journal.metrics
+        guard let space = directory.ballast.lastMeasurement else { return nil }
+        let journalMetrics = journal.metrics
         return FreeSpace(
             free: space.freeBytes, reusable: reusableBytes, diskReserve: Int(clamping: diskReserve),
-            unflushed: view.journalBytes, unwritten: stagedBytes - files.entryBytes, allocated: files.allocatedSpace,
-            journalReserve: files.reserveSpace, reserveCapacity: files.reserveCapacity,
-            acceptedWhileFull: view.journalBytes - unflushedBytesBeforeFull, ballast: space.ballastBytes,
-            ballastFile: reserveUnit,
+            unflushed: view.unflushedJournalBytes, unjournaled: stagedBytes - journalMetrics.entryBytes,
+            journalAllocated: journalMetrics.preallocatedBytes,
+            journalReserveLeft: journalMetrics.remainingReserveBytes,
+            journalReserveCapacity: journalMetrics.reserveCapacity,
+            acceptedWhileFull: view.unflushedJournalBytes - unflushedBytesBeforeFull, ballast: space.ballastBytes,
+            ballastFileSize: reserveUnit,
             usedBallast: directory.ballast.usedBytes, isBallastShort: directory.ballast.isShort)
     }
 
     /// The space that is available for new replicas; see `Heartbeat.bytesForMoves`.
     private var bytesForMoves: Int? {
-        guard backend.capabilities.durable, let space = freeSpace, let volume = directory.ballast.space?.volume else {
+        guard backend.capabilities.durable, let space = freeSpace,
+            let volume = directory.ballast.lastMeasurement?.volumeBytes
+        else {
             return nil
         }
-        return MoveSpace.bytes(in: space, segment: settings.segmentBytes, volume: volume)
+        return MoveSpace.availableBytes(in: space, segmentBytes: settings.segmentBytes, volumeBytes: volume)
     }
 
     /// Whether storing this many bytes of records for a new replica is certain to leave space for the clients' writes.
-    package func admitsMove(ofBytes size: Int) -> Bool {
+    package func hasSpaceForMove(ofBytes size: Int) -> Bool {
         guard let bytes = bytesForMoves, let space = freeSpace else { return true }
         return moveSpace.admits(size, available: bytes, in: space, staged: stagedBytes)
     }
 
     private var diskReserve: UInt64 {
-        Reserves.disk(configured: settings.reserveBytes, volume: directory.ballast.space?.volume ?? 0)
+        Reserves.diskReserveBytes(
+            configured: settings.reserveBytes, volume: directory.ballast.lastMeasurement?.volumeBytes ?? 0)
     }
 
     /// Updates the measurements in `freeSpace`, which are otherwise a second or two old. Makes one system call.
     package func measureFreeSpace() { directory.ballast.measureFreeSpace() }
 
     /// Reports the disk as full for a few seconds, because a peer's write of this size does not fit.
-    package func noteNoSpace(for bytes: Int) { degradations.noteNoSpace(for: bytes, nowMilliseconds: nowMilliseconds) }
+    package func recordOversizedWrite(of bytes: Int) {
+        degradations.recordOversizedWrite(of: bytes, nowMilliseconds: nowMilliseconds)
+    }
 
     /// Whether peers' values should wait, because the rest of the ballast is reserved for deletes.
     public var acceptsDeletesOnly: Bool { directory.ballast.isHalfUsed }
@@ -113,8 +122,8 @@ extension NodeStorage {
         degradations.reasonBesidesHang(isBallastShort: directory.ballast.isShort)
     }
 
-    func isOver(_ limit: Int) -> Bool {
-        view.overlayBytes > limit || view.journalBytes / 4 > limit
+    func exceedsOverlayLimit(_ limit: Int) -> Bool {
+        view.overlayBytes > limit || view.unflushedJournalBytes / 4 > limit
     }
 
     /// The storage's statistics. O(1) except for the first call, which measures the backend. Later calls return the
@@ -123,56 +132,59 @@ extension NodeStorage {
     /// - Throws: the backend's errors.
     public func statistics() throws(StorageError) -> StorageStatistics {
         let metrics = journal.metrics
-        let isDue = schedule.measureIfDue()
-        let backend = try flusher.statistics(refreshing: isDue)
-        if isDue {
+        let shouldRefresh = flushSchedule.claimStatisticsRefresh()
+        let backend = try flusher.statistics(refreshing: shouldRefresh)
+        if shouldRefresh {
             journal.changeSpares(.check)
-            moveSpace.noteMeasurement(staged: stagedBytes)
+            moveSpace.noteStatisticsRequest(staged: stagedBytes)
         }
-        noteSpace(backend)
-        degradations.noteBackend(backend.notice)
+        updateSpaceState(backend)
+        degradations.setBackendNotice(backend.notice)
         return StorageStatistics(
-            backend: backend, overlayEntries: view.overlayEntries,
+            backend: backend, overlayEntries: view.overlayEntryCount,
             overlayBytes: view.overlayBytes,
-            journalSegments: metrics.segments, journalBytes: metrics.bytes, journalSyncs: metrics.syncs,
-            flushes: flusher.flushes, appended: appended, durable: durable, flushed: flushed,
+            journalSegments: metrics.segmentCount, journalBytes: metrics.totalSegmentBytes,
+            journalSyncs: metrics.syncCount,
+            flushes: flusher.flushCount, appended: appended, durable: durable, flushed: flushedPosition,
             scrub: scrub?.metrics ?? ScrubMetrics(),
-            reservedBytes: metrics.bytes + metrics.spareBytes + UInt64(directory.ballast.presentBytes),
+            reservedBytes: metrics.totalSegmentBytes + metrics.spareBytes + UInt64(directory.ballast.presentBytes),
             missingReserveBytes: self.backend.capabilities.durable
                 ? UInt64(metrics.missingReserveBytes + directory.ballast.usedBytes) : 0,
-            bytesForMoves: bytesForMoves.map { UInt64(moveSpace.usable(of: $0)) })
+            bytesForMoves: bytesForMoves.map { UInt64(moveSpace.reportedBytes(available: $0)) })
     }
 
     /// Checks whether free space has dropped below the disk reserve. Call this after a flush, which measures the free
     /// space, because a burst of writes can use up the reserve between two calls of `statistics`.
     func checkForLowDisk() {
-        guard backend.capabilities.durable, !isDiskLow, let space = directory.ballast.space else { return }
+        guard backend.capabilities.durable, !isDiskLow, let space = directory.ballast.lastMeasurement else { return }
         let bytes = UInt64(space.freeBytes) + UInt64(reusableBytes)
-        if bytes < diskReserve { degradations.noteSpace(bytes, reserve: diskReserve) }
+        if bytes < diskReserve { degradations.updateFreeSpace(bytes, reserve: diskReserve) }
     }
 
     /// Updates the low-space state and the journal's spare files from the backend's statistics.
     ///
     /// Reusable space inside the backend's files counts as free, because writes that fit into it need no new disk
     /// space, and deletes free only this kind of space.
-    private func noteSpace(_ metrics: BackendStatistics) {
+    private func updateSpaceState(_ metrics: BackendStatistics) {
         reusableBytes = Int(clamping: metrics.bytesReusable)
         let bytes = metrics.bytesFree + metrics.bytesReusable
         let reserve = diskReserve
         guard backend.capabilities.durable else { return }
-        degradations.hasFewInodes = directory.ballast.space?.hasFewFiles == true
-        let files: JournalThread.Metrics = journal.metrics
-        if files.missingSpareBytes > 0,
-            metrics.bytesFree >= reserve + reserve / 4 + UInt64(clamping: 2 * files.missingSpareBytes)
+        degradations.hasFewInodes = directory.ballast.lastMeasurement?.isShortOfInodes == true
+        let journalMetrics: JournalThread.Metrics = journal.metrics
+        if journalMetrics.missingSpareBytes > 0,
+            metrics.bytesFree >= reserve + reserve / 4 + UInt64(clamping: 2 * journalMetrics.missingSpareBytes)
         {
             journal.changeSpares(.add)
         }
         guard reserve > 0 else { return }
         let stored = metrics.bytesOnDisk - min(metrics.bytesReusable, metrics.bytesOnDisk)
-        degradations.noteSpace(bytes, reserve: reserve, stored: stored)
+        degradations.updateFreeSpace(bytes, reserve: reserve, stored: stored)
         // Delete the journal's spare files only if deletes have not freed enough space, and the spare files would
         // restore the reserve. In all other cases the journal keeps them, because it could not allocate them again on a
         // full disk.
-        if degradations.isLowAfterDeletes, bytes + files.spareBytes >= reserve { journal.changeSpares(.remove) }
+        if degradations.isLowAfterDeletes, bytes + journalMetrics.spareBytes >= reserve {
+            journal.changeSpares(.remove)
+        }
     }
 }

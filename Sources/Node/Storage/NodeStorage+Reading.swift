@@ -16,7 +16,7 @@ extension NodeStorage {
     /// - Throws: the backend's errors; the digest is then unchanged.
     public func recomputeDigest(of partition: PartitionID) throws(StorageError) {
         try view.recomputeDigest(of: partition)
-        view.active.touch(Int(partition.rawValue))
+        view.active.markChanged(Int(partition.rawValue))
     }
 
     /// The newest record of the key, tombstones included.
@@ -60,6 +60,6 @@ extension NodeStorage {
 
     /// Returns the node's metadata value with this name, including changes that are not durable yet.
     public func node(_ name: String) throws(StorageError) -> [UInt8]? {
-        try view.node(name)
+        try view.nodeMetadata(name)
     }
 }

@@ -3,7 +3,7 @@ public import KVProtocols
 /// Functions that only the replication of partitions uses.
 extension NodeStorage {
     /// The seed of the hash function for partition digests.
-    public var digestSeed: UInt64 { view.seed }
+    public var digestSeed: UInt64 { view.digestSeed }
 
     /// Returns the sum in one bucket of the partition's digest. O(1).
     public func sum(ofBucket bucket: Int, in partition: PartitionID) -> UInt64 {
@@ -11,7 +11,7 @@ extension NodeStorage {
     }
 
     /// Returns the highest version ever stored in the partition, even if its record has since been removed. O(1).
-    public func newest(of partition: PartitionID) -> Version { view.newest[Int(partition.rawValue)] }
+    public func newest(of partition: PartitionID) -> Version { view.highestVersions[Int(partition.rawValue)] }
 
     /// The partition's transaction record as last saved; `nil` if it never had one. O(1).
     /// - Throws: `.damaged` if the record is corrupt, until a new record is saved.

@@ -2,7 +2,7 @@ import KVProtocols
 import Synchronization
 
 /// Signals to other threads whether the flusher may be working.
-final class FlushFlag: Sendable {
+final class FlushInProgressFlag: Sendable {
     private let flag: Atomic<Bool>
 
     init(_ flag: Bool) { self.flag = Atomic(flag) }
@@ -15,7 +15,7 @@ extension NodeStorage {
     /// Creates the thread of the scrub, which checks the integrity of the backend in the background. Returns `nil` if
     /// scrubbing is turned off.
     static func makeScrub(
-        _ backend: any StorageBackend, partitions: Int, settings: Settings, flushInProgress: FlushFlag,
+        _ backend: any StorageBackend, partitions: Int, settings: Settings, flushInProgress: FlushInProgressFlag,
         driver: WorkerDriver,
         clock: NodeClock, notify: @escaping @Sendable (StorageEvent) -> Void
     ) throws(StorageError) -> ScrubThread? {
@@ -24,7 +24,7 @@ extension NodeStorage {
             backend, partitions: partitions, first: driver == .threads ? Int.random(in: 0..<partitions) : 0,
             seed: settings.seed,
             limits: Scrubber.Limits(
-                bytesPerSecond: settings.scrubBytesPerSecond, passMilliseconds: settings.scrubPassMilliseconds),
+                bytesPerSecond: settings.scrubBytesPerSecond, passIntervalMilliseconds: settings.scrubPassMilliseconds),
             isFlushing: { flushInProgress.value }, report: notify)
         let start = clock.monotonicMilliseconds()
         return try ScrubThread(scrubber, driver: driver) { clock.monotonicMilliseconds() - start }

@@ -16,23 +16,27 @@ extension NodeStorage {
     public func put(_ partition: PartitionID, _ key: Key, _ record: Record, replacing old: Version?) {
         view.put(partition, key, record, replacing: old)
         stage { $0.append(put: partition, key, record) }
-        unapplied.noteStored(record.version, in: partition)
+        unappliedWrites.markStored(record.version, in: partition)
     }
 
     /// Like `put`, but for a key whose previous version is unknown, because `version` has thrown a temporary error.
-    /// Until `settle` has looked up the replaced version, the digest is wrong and nothing is flushed.
-    package func putUnsettled(_ partition: PartitionID, _ key: Key, _ record: Record) {
+    /// Until `resolveDeferredLookup` has looked up the replaced version, the digest is wrong and nothing is flushed.
+    package func putDeferringLookup(_ partition: PartitionID, _ key: Key, _ record: Record) {
         put(partition, key, record, replacing: nil)
-        view.markUnsettled(partition, key)
+        view.deferLookup(partition, key)
     }
 
-    package func isSettled(_ partition: PartitionID) -> Bool { view.unsettled[Int(partition.rawValue)] == nil }
+    /// Whether the replaced version of every `putDeferringLookup` in the partition has been looked up.
+    package func hasNoDeferredLookups(_ partition: PartitionID) -> Bool {
+        view.deferredLookups[Int(partition.rawValue)] == nil
+    }
 
-    /// Looks up the version that one `putUnsettled` replaced, and corrects the digest.
+    /// Looks up the version that one `putDeferringLookup` replaced, and corrects the digest.
     /// - Returns: `nil` if no such lookup is pending in the partition.
     /// - Throws: if the backend is still unavailable.
-    package func settle(_ partition: PartitionID) throws(StorageError) -> (key: Key, replaced: Version?)? {
-        try view.settle(partition)
+    package func resolveDeferredLookup(_ partition: PartitionID) throws(StorageError) -> (key: Key, replaced: Version?)?
+    {
+        try view.resolveDeferredLookup(partition)
     }
 
     /// Removes the key. `replacing` must be the result of `version` for the key. O(key length).
@@ -50,9 +54,10 @@ extension NodeStorage {
     /// Stores the partition's transaction record, replacing the previous one. O(its length).
     public func save(_ partition: PartitionID, _ register: Register) {
         view.save(partition, register)
-        let before: Int = stagedBytes
+        let stagedBytesBefore: Int = stagedBytes
         stage { $0.append(register: register, of: partition) }
-        unapplied.noteSaved(register, length: stagedBytes - before, in: partition, newest: newest(of: partition))
+        unappliedWrites.track(
+            register, length: stagedBytes - stagedBytesBefore, in: partition, highestVersion: newest(of: partition))
     }
 
     /// Removes every record, the digest, the transaction record and the state of the partition. Data saved afterwards
@@ -60,7 +65,7 @@ extension NodeStorage {
     public func wipe(_ partition: PartitionID) {
         view.wipe(partition)
         stage { $0.append(wipe: partition) }
-        unapplied.forget(partition)
+        unappliedWrites.forget(partition)
     }
 
     /// Atomically removes every record, the digest and the transaction record of the partition, and stores `state`,
@@ -68,7 +73,7 @@ extension NodeStorage {
     public func wipe(_ partition: PartitionID, keeping state: PartitionState) {
         // Put both entries into one frame, which survives a crash completely or not at all. They always fit into a new
         // frame.
-        if !frame.isEmpty { sealFrame() }
+        if !currentFrame.isEmpty { sealFrame() }
         wipe(partition)
         save(partition, state)
     }
@@ -86,29 +91,29 @@ extension NodeStorage {
     /// Passes the staged entries to the journal's thread, where all waiting entries share one write and one sync. Cheap
     /// if nothing is staged.
     public func commit() {
-        if !frame.isEmpty { sealed.append(frame) }
-        if !sealed.isEmpty {
-            let reusable: JournalFrame? = journal.submit(sealed).flatMap { failure == nil ? $0 : nil }
-            sealed.removeAll(keepingCapacity: true)
+        if !currentFrame.isEmpty { sealedFrames.append(currentFrame) }
+        if !sealedFrames.isEmpty {
+            let reusable: JournalFrame? = journal.submit(sealedFrames).flatMap { failure == nil ? $0 : nil }
+            sealedFrames.removeAll(keepingCapacity: true)
             reusable?.reset(firstPosition: appended + 1)
-            frame = reusable ?? JournalFrame(firstPosition: appended + 1)
+            currentFrame = reusable ?? JournalFrame(firstPosition: appended + 1)
         }
-        if view.active.bytes > settings.overlayLimitBytes / 4 { startFlushIfDue() }
+        if view.active.memoryBytes > settings.overlayLimitBytes / 4 { startFlushIfDue() }
     }
 
     private func stage(_ append: (JournalFrame) -> Int) {
-        if view.active.journalBytes == 0 { schedule.noteFirstChange(after: appended) }
+        if view.active.journalBytes == 0 { flushSchedule.noteFirstChange(after: appended) }
         appended += 1
         // After a failure nothing becomes durable, so keeping the bytes would only use memory.
         guard failure == nil, !isStopped else { return }
-        let length: Int = append(frame)
+        let length: Int = append(currentFrame)
         view.active.journalBytes += length
         stagedBytes += length
-        if frame.count >= frameLimitBytes { sealFrame() }
+        if currentFrame.byteCount >= frameLimitBytes { sealFrame() }
     }
 
     private func sealFrame() {
-        sealed.append(frame)
-        frame = JournalFrame(firstPosition: appended + 1)
+        sealedFrames.append(currentFrame)
+        currentFrame = JournalFrame(firstPosition: appended + 1)
     }
 }

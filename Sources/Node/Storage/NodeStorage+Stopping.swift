@@ -9,22 +9,22 @@ extension NodeStorage {
     public func stop() throws(StorageError) {
         guard !isStopped else { return }
         scrub?.finish()
-        expiry?.finish()
+        expirySearch?.finish()
         view.prefetcher.stop()
-        var first = failure
-        if first == nil { first = attempt { () throws(StorageError) in try flushEverything() } }
+        var firstError = failure
+        if firstError == nil { firstError = captureError { () throws(StorageError) in try flushEverything() } }
         isStopped = true
-        let error = attempt { () throws(StorageError) in
-            _ = try flusher.finish(abandoning: first != nil)
+        let error = captureError { () throws(StorageError) in
+            _ = try flusher.finish(abandoning: firstError != nil)
         }
-        first = first ?? error
-        let applied = first == nil ? flushed : nil
-        let journalError = attempt { () throws(StorageError) in try journal.finish(applied: applied) }
-        first = first ?? journalError
-        let backendError = attempt { () throws(StorageError) in try backend.close() }
-        first = first ?? backendError
+        firstError = firstError ?? error
+        let applied = firstError == nil ? flushedPosition : nil
+        let journalError = captureError { () throws(StorageError) in try journal.finish(applied: applied) }
+        firstError = firstError ?? journalError
+        let backendError = captureError { () throws(StorageError) in try backend.close() }
+        firstError = firstError ?? backendError
         directory.release()
-        if let first { throw first }
+        if let firstError { throw firstError }
     }
 
     /// Stops the threads without flushing, and leaves the files as a crash would: durable entries stay durable. Used by
@@ -33,11 +33,11 @@ extension NodeStorage {
         guard !isStopped else { return }
         isStopped = true
         scrub?.finish()
-        expiry?.finish()
+        expirySearch?.finish()
         view.prefetcher.stop()
         // Failures from here on have the same effect as a crash.
-        _ = attempt { () throws(StorageError) in _ = try flusher.finish(abandoning: true) }
-        _ = attempt { () throws(StorageError) in try journal.finish(applied: nil) }
+        _ = captureError { () throws(StorageError) in _ = try flusher.finish(abandoning: true) }
+        _ = captureError { () throws(StorageError) in try journal.finish(applied: nil) }
         directory.release()
     }
 
@@ -47,21 +47,23 @@ extension NodeStorage {
         durable = appended
         // At most two flushes are needed: the one in progress, and one for the remaining changes.
         if view.isFlushing {
-            if let job = pendingJob.take() { flusher.start(job) }
-            flushed = try flusher.finish(abandoning: false)
+            if let job = pendingFlushJob.take() { flusher.start(job) }
+            flushedPosition = try flusher.finish(abandoning: false)
             _ = view.endFlush()
         }
         guard !view.active.isEmpty else { return }
-        while let partition = view.unsettled.keys.first { _ = try view.settle(PartitionID(UInt16(partition))) }
-        let job = makeJob()
+        while let partition = view.deferredLookups.keys.first {
+            _ = try view.resolveDeferredLookup(PartitionID(UInt16(partition)))
+        }
+        let job = makeFlushJob()
         try job.run(
             backend, freeBallast: { [directory] _, holdsValues in directory.ballast.freeSome(keepingHalf: holdsValues) }
         )
-        flushed = job.checkpoint.position
+        flushedPosition = job.checkpoint.position
         _ = view.endFlush()
     }
 
-    private func attempt(_ body: () throws(StorageError) -> Void) -> StorageError? {
+    private func captureError(_ body: () throws(StorageError) -> Void) -> StorageError? {
         do {
             try body()
             return nil

@@ -46,9 +46,9 @@ public final class NodeStorage {
         /// The minimum time from the beginning of one scrub pass to the next, in milliseconds.
         public var scrubPassMilliseconds: UInt64
         /// The disk reserve: `isDiskLow` is true when the data directory's disk has fewer free bytes than this.
-        /// 0 disables the check. See `Reserves.disk`.
+        /// 0 disables the check. See `Reserves.diskReserveBytes`.
         public var reserveBytes: Int
-        package var reserves = Reserves.largest
+        package var reserves = Reserves.maximum
 
         public init(
             seed: UInt64, segmentBytes: Int = 64 << 20, overlayLimitBytes: Int = 64 << 20,
@@ -72,25 +72,26 @@ public final class NodeStorage {
     let settings: Settings
     let directory: DataDirectory
     let backend: any StorageBackend
+    /// The data as reads see it: the overlay on top of the backend.
     let view: StorageView
     let journal: JournalThread
     let flusher: FlusherThread
     /// The scrub's thread; `nil` when scrubbing is turned off.
     let scrub: ScrubThread?
     /// The background search for expired values. It is set at the end of `init`.
-    let expiry: ExpirySearch?
+    let expirySearch: ExpirySearch?
     /// Whether the backend may hold a partial flush. The flag is set before a flush begins and cleared after it ends.
     /// It is also set at startup if a crash may have interrupted a flush.
-    let flushFlag: FlushFlag
+    let flushInProgress: FlushInProgressFlag
     var isScrubPaused = false
 
     /// The journal frames (batches of entries) that are complete but have not been submitted to the journal. New
-    /// entries are appended to `frame`.
-    var sealed: [JournalFrame] = []
-    var frame: JournalFrame
+    /// entries are appended to `currentFrame`.
+    var sealedFrames: [JournalFrame] = []
+    var currentFrame: JournalFrame
     /// The total size of the entries that were staged since the storage was opened.
     var stagedBytes: Int = 0
-    package internal(set) var unapplied: UnappliedWrites
+    package internal(set) var unappliedWrites: UnappliedWrites
     /// Whether the backend may need an inode for each record. This is assumed for any durable backend without atomic
     /// batches; a backend with atomic batches keeps its records in a few files.
     let usesFilePerRecord: Bool
@@ -115,11 +116,12 @@ public final class NodeStorage {
     var degradations: Degradation
     /// The free bytes inside the backend's files at the last call of `statistics`.
     var reusableBytes = 0
+    /// The accounting of the disk space that is available for new replicas.
     var moveSpace = MoveSpace()
     /// The number of unflushed bytes that were accepted before the disk became full.
     var unflushedBytesBeforeFull = 0
     /// The time after which a backend batch is considered hung. By default a batch has at most 512 records, or 4,096 at
-    /// the highest urgency (`FlushPacing.growth`), so no working disk takes this long.
+    /// the highest urgency (`FlushPacing.urgentBatchFactor`), so no working disk takes this long.
     var batchTimeout = Duration.seconds(5)
     /// Whether the disk is full or has less free space than `Settings.reserveBytes`, but the journal still accepts
     /// entries. Writes that add data should then be rejected, to leave space for deletes and repairs. `statistics`
@@ -127,11 +129,11 @@ public final class NodeStorage {
     public var isDiskLow: Bool { degradations.isDiskLow(isBallastShort: directory.ballast.isShort) }
 
     /// The position up to which the backend has every entry.
-    var flushed: UInt64
+    var flushedPosition: UInt64
     /// The next flush, while it waits for the journal to make its entries durable.
-    var pendingJob: FlushJob?
-    var schedule: FlushSchedule
-    package var nowMilliseconds: UInt64 { schedule.nowMilliseconds }
+    var pendingFlushJob: FlushJob?
+    var flushSchedule: FlushSchedule
+    package var nowMilliseconds: UInt64 { flushSchedule.nowMilliseconds }
     var isStopped = false
     /// The cluster version to which the data directory has been raised since it was opened, if any.
     var raisedLevel: Int?
@@ -183,27 +185,27 @@ public final class NodeStorage {
         self.settings = settings
         self.directory = directory
         self.backend = backend
-        unapplied = UnappliedWrites(minimumBytes: directory.ballast.pieceBytes)
+        unappliedWrites = UnappliedWrites(minimumBytes: directory.ballast.fileBytes)
         usesFilePerRecord = backend.capabilities.durable && !backend.capabilities.atomicBatches
         degradations = Degradation(path: directory.path)
-        schedule = FlushSchedule(flushDelayMilliseconds: settings.flushDelayMilliseconds)
-        var opening = try StorageOpening(
-            backend: backend, partitions: partitions, seed: settings.seed, directory: directory.identity,
+        flushSchedule = FlushSchedule(flushDelayMilliseconds: settings.flushDelayMilliseconds)
+        var opening = try StorageRecovery(
+            backend: backend, partitionCount: partitions, seed: settings.seed, directoryID: directory.identity,
             versionCache: versionCache)
         let recovered = try opening.replay(directory.journal, segmentBytes: settings.segmentBytes)
         view = opening.view
         manifest = StorageManifest(opening.view)
-        inconsistentPartitions = opening.changed.sorted().map { PartitionID(UInt16($0)) }
+        inconsistentPartitions = opening.inconsistentPartitions.sorted().map { PartitionID(UInt16($0)) }
         let ballast = directory.ballast
         ballast.measureFreeSpace()
         let recoveredJournal = try Journal(
             recovered, segmentBytes: settings.segmentBytes,
-            reserveLengths: settings.reserves.journalLengths(volume: ballast.space?.volume ?? 0),
-            unit: ballast.pieceBytes, clock: clock, freeBallast: { ballast.freeSome() })
-        appended = recoveredJournal.durable
-        durable = recoveredJournal.durable
-        flushed = opening.applied ?? recoveredJournal.durable
-        frame = JournalFrame(firstPosition: recoveredJournal.durable + 1)
+            reserveLengths: settings.reserves.journalLengths(volume: ballast.lastMeasurement?.volumeBytes ?? 0),
+            unit: ballast.fileBytes, clock: clock, freeBallast: { ballast.freeSome() })
+        appended = recoveredJournal.durablePosition
+        durable = recoveredJournal.durablePosition
+        flushedPosition = opening.appliedPosition ?? recoveredJournal.durablePosition
+        currentFrame = JournalFrame(firstPosition: recoveredJournal.durablePosition + 1)
         journal = try JournalThread(
             recoveredJournal, driver: driver, retryMilliseconds: settings.retryMilliseconds, ballast: ballast,
             notify: notify)
@@ -215,12 +217,12 @@ public final class NodeStorage {
             try journal.finish(applied: nil)
             throw error
         }
-        flushFlag = FlushFlag(!view.active.isEmpty)
+        flushInProgress = FlushInProgressFlag(!view.active.isEmpty)
         var search: ExpirySearch?
         do {
             search = try ExpirySearch(backend, partitions: partitions, driver: driver, clock: clock, report: notify)
             scrub = try NodeStorage.makeScrub(
-                backend, partitions: partitions, settings: settings, flushInProgress: flushFlag, driver: driver,
+                backend, partitions: partitions, settings: settings, flushInProgress: flushInProgress, driver: driver,
                 clock: clock,
                 notify: notify)
         } catch {
@@ -229,9 +231,9 @@ public final class NodeStorage {
             try journal.finish(applied: nil)
             throw error
         }
-        expiry = search
+        expirySearch = search
         view.prefetcher.enable(driver: driver, clock: clock) { notify(.prefetched) }
-        journal.release(upTo: flushed)
+        journal.release(upTo: flushedPosition)
     }
 
     deinit {

@@ -25,7 +25,7 @@ extension PeerSink {
 extension PeerReader {
     mutating func backupRequest() throws(PeerCodecError) -> BackupRequest {
         let id = try number(UInt64.self)
-        let prefix = try bytes(try count(of: 1))
+        let prefix = try bytes(try readCount(minimumBytesEach: 1))
         var request = BackupRequest(id: id, prefix: prefix, cursor: try backupCursor())
         request.acknowledged = try number(UInt64.self)
         return request

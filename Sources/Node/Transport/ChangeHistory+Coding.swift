@@ -23,8 +23,8 @@ extension PeerReader {
     mutating func history() throws(PeerCodecError) -> ChangeHistory? {
         guard let floor = try optionalVersion() else { return nil }
         var history = ChangeHistory(floor: floor, changes: [], ends: [])
-        for _ in 0..<(try count(of: 2)) { history.ends.append(try version()) }
-        for _ in 0..<(try count(of: 9)) {
+        for _ in 0..<(try readCount(minimumBytesEach: 2)) { history.ends.append(try version()) }
+        for _ in 0..<(try readCount(minimumBytesEach: 9)) {
             history.changes.append(
                 ChosenChange(key: try key(), record: try record(), transaction: try optionalVersion()))
         }

@@ -4,29 +4,29 @@ internal import NIOCore
 ///
 /// In a large cluster most connections carry no messages, and their pings dominate an idle node's CPU time. On such an
 /// *idle* connection, the dialing side pings just often enough to prevent a timeout, and the accepting side pings only
-/// rarely. A failed peer is still detected within `silence`, on the connection that the peer dialed.
+/// rarely. A failed peer is still detected within `timeout`, on the connection that the peer dialed.
 struct KeepAlive {
     enum Action { case none, ping, idlePing, largePings, close }
 
     struct Intervals {
-        let ping: TimeAmount
-        let silence: TimeAmount
+        let pingInterval: TimeAmount
+        let timeout: TimeAmount
 
         init(_ settings: PeerNetworkSettings) {
-            ping = TimeAmount(settings.ping * 3 / 4)
-            silence = TimeAmount(settings.silence)
+            pingInterval = TimeAmount(settings.ping * 3 / 4)
+            timeout = TimeAmount(settings.silence)
         }
 
-        var idleDialerPing: TimeAmount { .nanoseconds(silence.nanoseconds / 2) }
-        var idleAcceptorPing: TimeAmount { silence * 10 }
-        var idleSilence: TimeAmount { silence * 20 }
-        var largePings: TimeAmount { silence * 30 }
-        /// The time without messages after which the dialing side becomes idle. It is longer than `silence`, so that a
+        var idleDialerPingInterval: TimeAmount { .nanoseconds(timeout.nanoseconds / 2) }
+        var idleAcceptorPingInterval: TimeAmount { timeout * 10 }
+        var idleTimeout: TimeAmount { timeout * 20 }
+        var largePingInterval: TimeAmount { timeout * 30 }
+        /// The time without messages after which the dialing side becomes idle. It is longer than `timeout`, so that a
         /// message on a dead connection always leads to a timeout.
-        var dialerIdleAfter: TimeAmount { silence * 2 }
+        var dialerIdleAfter: TimeAmount { timeout * 2 }
         /// The time without messages after which the accepting side becomes idle. It is longer than `dialerIdleAfter`,
         /// so that pings continue for as long as the dialing side expects them.
-        var acceptorIdleAfter: TimeAmount { silence * 3 }
+        var acceptorIdleAfter: TimeAmount { timeout * 3 }
     }
 
     // Events since the last tick. The clock is read only in `tick`, not at every read and write.
@@ -40,42 +40,44 @@ struct KeepAlive {
     private let isDialer: Bool
     private var receivedAt: NIODeadline
     private var sentAt: NIODeadline
-    private var usedAt: NIODeadline
-    private var paddedAt: NIODeadline
+    private var carriedMessagesAt: NIODeadline
+    private var largePingsSentAt: NIODeadline
 
     init(isDialer: Bool, now: NIODeadline) {
         self.isDialer = isDialer
         receivedAt = now
         sentAt = now
-        usedAt = now
-        paddedAt = now
+        carriedMessagesAt = now
+        largePingsSentAt = now
     }
 
     /// Returns the action to take now.
     /// - Parameters:
     ///   - mayIdle: whether all nodes support idle pings.
-    ///   - isIdleRound: whether all idle connections ping in this tick, which happens once per `idleDialerPing`. Pings
-    ///     cost less CPU time when they are sent together.
+    ///   - isIdleRound: whether all idle connections ping in this tick, which happens once per
+    ///     `idleDialerPingInterval`. Pings cost less CPU time when they are sent together.
     mutating func tick(now: NIODeadline, _ intervals: Intervals, mayIdle: Bool, isIdleRound: Bool) -> Action {
         if hasReceived { receivedAt = now }
         if hasSent { sentAt = now }
-        if hasCarriedMessages { usedAt = now }
+        if hasCarriedMessages { carriedMessagesAt = now }
         (hasReceived, hasSent, hasCarriedMessages) = (false, false, false)
         let wasIdle = isIdle
         if isDialer {
-            isIdle = isPeerIdle && now - usedAt >= intervals.dialerIdleAfter
+            isIdle = isPeerIdle && now - carriedMessagesAt >= intervals.dialerIdleAfter
             if wasIdle, !isIdle { receivedAt = now }
         } else {
-            isIdle = mayIdle && now - usedAt >= intervals.acceptorIdleAfter
+            isIdle = mayIdle && now - carriedMessagesAt >= intervals.acceptorIdleAfter
         }
-        if now - receivedAt >= (isDialer && isIdle ? intervals.idleSilence : intervals.silence) { return .close }
-        if isIdle, !isDialer { return !wasIdle || now - sentAt >= intervals.idleAcceptorPing ? .idlePing : .none }
+        if now - receivedAt >= (isDialer && isIdle ? intervals.idleTimeout : intervals.timeout) { return .close }
+        if isIdle, !isDialer {
+            return !wasIdle || now - sentAt >= intervals.idleAcceptorPingInterval ? .idlePing : .none
+        }
         // A route can change while a connection is open, and small messages would not reveal that the new route has a
         // wrong MTU.
-        if isDialer, mayIdle, isIdleRound, now - paddedAt >= intervals.largePings {
-            paddedAt = now
+        if isDialer, mayIdle, isIdleRound, now - largePingsSentAt >= intervals.largePingInterval {
+            largePingsSentAt = now
             return .largePings
         }
-        return (isIdle ? !wasIdle || isIdleRound : now - sentAt >= intervals.ping) ? .ping : .none
+        return (isIdle ? !wasIdle || isIdleRound : now - sentAt >= intervals.pingInterval) ? .ping : .none
     }
 }

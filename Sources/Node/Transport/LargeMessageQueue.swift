@@ -7,27 +7,27 @@ internal import KVReplication
 struct LargeMessageQueue: Sendable {
     /// The number of ticks for which a sent message is remembered, so that duplicates are dropped. A resend that was
     /// triggered while the message was in the network, or was being decoded or stored, arrives within this time.
-    static let rememberedTicks: Int = 30
+    static let sentRetentionTicks: Int = 30
 
     private var waiting: [QueuedMessage] = []
     private var inTransit: QueuedMessage?
-    private var sent: [(identity: MessageIdentity, ticksLeft: Int)] = []
+    private var recentlySent: [(identity: MessageIdentity, ticksLeft: Int)] = []
     /// The memory use of the queued messages, including the one in transit.
     private(set) var bytes: Int = 0
 
     var count: Int { waiting.count + (inTransit == nil ? 0 : 1) }
     var isEmpty: Bool { count == 0 }
-    var hasNext: Bool { inTransit == nil && !waiting.isEmpty }
+    var canStartNext: Bool { inTransit == nil && !waiting.isEmpty }
 
     /// Whether the message is waiting, in transit or was just sent.
-    func has(_ identity: MessageIdentity) -> Bool {
+    func contains(_ identity: MessageIdentity) -> Bool {
         inTransit?.identity == identity || waiting.contains { $0.identity == identity }
-            || sent.contains { $0.identity == identity }
+            || recentlySent.contains { $0.identity == identity }
     }
 
     /// Whether the message refers to a transaction record that is waiting or in transit, and so must not overtake that
     /// record.
-    func isNeeded(by message: PeerMessage) -> Bool {
+    func holdsPrerequisite(of message: PeerMessage) -> Bool {
         guard !isEmpty, case .machine(let partition, let header, .apply(let sequences, _)) = message else {
             return false
         }
@@ -42,34 +42,34 @@ struct LargeMessageQueue: Sendable {
     mutating func remove(supersededBy identity: MessageIdentity) {
         waiting.removeAll { queued in
             guard let older = queued.identity, identity.supersedes(older) else { return false }
-            bytes -= queued.cost
+            bytes -= queued.memoryBytes
             return true
         }
     }
 
     mutating func append(_ queued: QueuedMessage) {
         waiting.append(queued)
-        bytes += queued.cost
+        bytes += queued.memoryBytes
     }
 
     /// Starts sending the next message and returns it; `nil` if none is waiting or a message is still in transit.
-    mutating func take() -> PeerMessage? {
-        guard hasNext else { return nil }
+    mutating func startNext() -> PeerMessage? {
+        guard canStartNext else { return nil }
         inTransit = waiting.removeFirst()
         return inTransit?.message
     }
 
     /// Records that the message in transit has been sent.
-    mutating func release() {
+    mutating func markSent() {
         guard let queued = inTransit.take() else { return }
-        bytes -= queued.cost
-        if let identity = queued.identity { sent.append((identity, Self.rememberedTicks)) }
+        bytes -= queued.memoryBytes
+        if let identity = queued.identity { recentlySent.append((identity, Self.sentRetentionTicks)) }
     }
 
     /// Ages the list of sent messages. A message must eventually be allowed to be sent again, because its recipient may
     /// have dropped it.
     mutating func tick() {
-        for index in sent.indices { sent[index].ticksLeft -= 1 }
-        sent.removeAll { $0.ticksLeft <= 0 }
+        for index in recentlySent.indices { recentlySent[index].ticksLeft -= 1 }
+        recentlySent.removeAll { $0.ticksLeft <= 0 }
     }
 }

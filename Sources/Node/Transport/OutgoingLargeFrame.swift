@@ -10,33 +10,33 @@ internal import NIOCore
 struct PeerPiece {
     static let headerLength = 8
     /// The maximum number of content bytes in a piece. Sending them takes a tenth of a second at 10 Mbit/s.
-    static let length = 128 << 10
+    static let maximumPartBytes = 128 << 10
 
-    var total: Int
+    var totalBytes: Int
     var offset: Int
     var part: ByteBuffer
 
-    init(total: Int, offset: Int, part: ByteBuffer) {
-        self.total = total
+    init(totalBytes: Int, offset: Int, part: ByteBuffer) {
+        self.totalBytes = totalBytes
         self.offset = offset
         self.part = part
     }
 
     init(_ content: ByteBuffer) throws(PeerCodecError) {
         part = content
-        guard let total = part.readInteger(endianness: .little, as: UInt32.self),
+        guard let totalBytes = part.readInteger(endianness: .little, as: UInt32.self),
             let offset = part.readInteger(endianness: .little, as: UInt32.self)
         else { throw .truncated }
-        self.total = Int(total)
+        self.totalBytes = Int(totalBytes)
         self.offset = Int(offset)
     }
 
     /// Encodes the header of the piece. The header is a separate buffer, so that the part need not be copied.
-    func head(allocator: ByteBufferAllocator) -> ByteBuffer {
+    func encodeHeader(allocator: ByteBufferAllocator) -> ByteBuffer {
         var buffer = allocator.buffer(capacity: PeerCodec.prefixLength + PeerPiece.headerLength)
         buffer.writeInteger(UInt32(1 + PeerPiece.headerLength + part.readableBytes), endianness: .little)
         buffer.writeInteger(PeerFrameKind.piece.rawValue)
-        buffer.writeInteger(UInt32(total), endianness: .little)
+        buffer.writeInteger(UInt32(totalBytes), endianness: .little)
         buffer.writeInteger(UInt32(offset), endianness: .little)
         return buffer
     }
@@ -46,29 +46,31 @@ struct PeerPiece {
 struct OutgoingLargeFrame {
     /// Whether the frame must be sent without interruption, because pieces are not supported before cluster level 6.
     /// All other messages then wait until the frame has been sent.
-    let isWhole: Bool
-    private let total: Int
-    private var rest: ByteBuffer
+    let isUninterruptible: Bool
+    private let totalBytes: Int
+    private var unsentBytes: ByteBuffer
 
     /// - Parameter frame: a frame of messages, including its prefix.
-    init(_ frame: ByteBuffer, isWhole: Bool) {
-        self.isWhole = isWhole
-        rest = frame
-        if !isWhole { rest.moveReaderIndex(forwardBy: PeerCodec.prefixLength) }
-        total = rest.readableBytes
+    init(_ frame: ByteBuffer, isUninterruptible: Bool) {
+        self.isUninterruptible = isUninterruptible
+        unsentBytes = frame
+        if !isUninterruptible { unsentBytes.moveReaderIndex(forwardBy: PeerCodec.prefixLength) }
+        totalBytes = unsentBytes.readableBytes
     }
 
-    var isFinished: Bool { rest.readableBytes == 0 }
+    var isFinished: Bool { unsentBytes.readableBytes == 0 }
 
     /// Takes the next part of the frame, and returns the buffers to write for it, in order.
-    mutating func next(allocator: ByteBufferAllocator) -> [ByteBuffer] {
-        let offset = total - rest.readableBytes
-        guard let part = rest.readSlice(length: min(PeerPiece.length, rest.readableBytes)), part.readableBytes > 0
+    mutating func takeNextPart(allocator: ByteBufferAllocator) -> [ByteBuffer] {
+        let offset = totalBytes - unsentBytes.readableBytes
+        guard let part = unsentBytes.readSlice(length: min(PeerPiece.maximumPartBytes, unsentBytes.readableBytes)),
+            part.readableBytes > 0
         else {
             return []
         }
-        return isWhole
-            ? [part] : [PeerPiece(total: total, offset: offset, part: part).head(allocator: allocator), part]
+        return isUninterruptible
+            ? [part]
+            : [PeerPiece(totalBytes: totalBytes, offset: offset, part: part).encodeHeader(allocator: allocator), part]
     }
 }
 
@@ -79,12 +81,13 @@ struct IncomingLargeFrame {
     /// Adds a piece, and returns the frame's whole content if that was the last piece.
     mutating func add(_ piece: PeerPiece) throws(PeerCodecError) -> ByteBuffer? {
         var part = piece.part
-        guard piece.total < PeerCodec.maximumFrameLength, part.readableBytes > 0, piece.offset == content.readableBytes,
-            piece.offset + part.readableBytes <= piece.total
+        guard piece.totalBytes < PeerCodec.maximumFrameLength, part.readableBytes > 0,
+            piece.offset == content.readableBytes,
+            piece.offset + part.readableBytes <= piece.totalBytes
         else { throw .malformed(.frame) }
-        if piece.offset == 0 { content.reserveCapacity(piece.total) }
+        if piece.offset == 0 { content.reserveCapacity(piece.totalBytes) }
         content.writeBuffer(&part)
-        guard content.readableBytes == piece.total else { return nil }
+        guard content.readableBytes == piece.totalBytes else { return nil }
         defer { content = ByteBuffer() }
         return content
     }

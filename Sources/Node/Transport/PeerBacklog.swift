@@ -6,40 +6,40 @@ internal import NIOCore
 struct PeerBacklog: Sendable {
     private var queues: [PeerMessage.Flow: CircularBuffer<QueuedMessage>] = [:]
     /// The flows that have messages, in the order of their next turns.
-    private var turns = CircularBuffer<PeerMessage.Flow>()
+    private var flowOrder = CircularBuffer<PeerMessage.Flow>()
     private var identities: Set<MessageIdentity> = []
     private(set) var bytes: Int = 0
     private(set) var count: Int = 0
 
     var isEmpty: Bool { count == 0 }
 
-    func has(_ flow: PeerMessage.Flow) -> Bool { !isEmpty && queues[flow] != nil }
-    func has(_ identity: MessageIdentity) -> Bool { identities.contains(identity) }
+    func contains(_ flow: PeerMessage.Flow) -> Bool { !isEmpty && queues[flow] != nil }
+    func contains(_ identity: MessageIdentity) -> Bool { identities.contains(identity) }
 
     mutating func append(_ queued: QueuedMessage) {
         let flow = queued.message.flow
-        if queues[flow] == nil { turns.append(flow) }
+        if queues[flow] == nil { flowOrder.append(flow) }
         queues[flow, default: CircularBuffer()].append(queued)
         if let identity = queued.identity { identities.insert(identity) }
-        bytes += queued.cost
+        bytes += queued.memoryBytes
         count += 1
     }
 
     /// Removes about `limit` bytes of messages from the next flow. Unless the backlog is empty, it removes at least one
     /// message.
-    mutating func takeTurn(limit: Int) -> [QueuedMessage] {
-        guard let flow = turns.popFirst(), var queue = queues.removeValue(forKey: flow) else { return [] }
+    mutating func takeFromNextFlow(limit: Int) -> [QueuedMessage] {
+        guard let flow = flowOrder.popFirst(), var queue = queues.removeValue(forKey: flow) else { return [] }
         var taken: [QueuedMessage] = []
         let target = bytes - limit
         while bytes > target, let queued = queue.popFirst() {
             if let identity = queued.identity { identities.remove(identity) }
-            bytes -= queued.cost
+            bytes -= queued.memoryBytes
             taken.append(queued)
         }
         count -= taken.count
         if !queue.isEmpty {
             queues[flow] = queue
-            turns.append(flow)
+            flowOrder.append(flow)
         }
         // Releases the memory of a burst.
         if isEmpty, identities.capacity > 8_192 { identities = [] }

@@ -79,7 +79,7 @@ public enum PeerCodec {
         var corrupt = 0
         var reader = PeerReader(content)
         do throws(PeerCodecError) {
-            while reader.left > 0 {
+            while reader.remainingBytes > 0 {
                 if let message = try reader.message() { messages.append(message) } else { corrupt += 1 }
             }
         } catch {

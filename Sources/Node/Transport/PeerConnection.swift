@@ -14,7 +14,7 @@ final class PeerConnection: ChannelInboundHandler {
         case accepted
     }
 
-    private static let keptMessages: Int = 1_024
+    private static let maximumReusedCapacity: Int = 1_024
 
     let role: Role
     let channel: any Channel
@@ -22,7 +22,9 @@ final class PeerConnection: ChannelInboundHandler {
     let hub: PeerHub
     /// The node at the other end, once that is known.
     var node: NodeID?
+    /// The peer's boot counter, from its handshake.
     var boot: UInt64 = 0
+    /// The `PeerHello.generation` from the peer's handshake.
     var generation: UInt64 = 0
     var isEstablished = false
     /// Whether the connection is closed. Further input is then ignored.
@@ -31,16 +33,16 @@ final class PeerConnection: ChannelInboundHandler {
     var outbox: PeerOutbox?
     var keepAlive: KeepAlive
 
-    private var unread = ByteBuffer()
+    private var inputBuffer = ByteBuffer()
     private var received: [PeerMessage] = []
     /// The most recently delivered messages. The array is reused for the next messages if the node has released it.
     private var delivered: [PeerMessage] = []
-    private var assembly = IncomingLargeFrame()
+    private var incomingLargeFrame = IncomingLargeFrame()
     /// Fully received large frames that wait to be decoded. Their number is bounded by how many the other side may have
     /// in transit.
-    private var undecoded: [ByteBuffer] = []
+    private var undecodedFrames: [ByteBuffer] = []
     private var isDecoding = false
-    var sending = Sending()
+    var sendState = SendState()
 
     init(role: Role, channel: any Channel, hub: PeerHub) {
         self.role = role
@@ -55,75 +57,77 @@ final class PeerConnection: ChannelInboundHandler {
         guard !isClosed else { return }
         var part = unwrapInboundIn(data)
         keepAlive.hasReceived = true
-        if unread.readableBytes == 0 {
-            unread = part
+        if inputBuffer.readableBytes == 0 {
+            inputBuffer = part
         } else {
-            unread.discardReadBytes()
-            unread.writeBuffer(&part)
+            inputBuffer.discardReadBytes()
+            inputBuffer.writeBuffer(&part)
         }
         do throws(PeerCodecError) {
             while !isClosed, try readFrame() {}
         } catch {
-            deliver()
-            hub.malformed(self, error)
+            deliverReceivedMessages()
+            hub.handleMalformedInput(self, error)
         }
         // A partly received frame is treated as traffic, because on a slow network a single frame can take seconds.
-        if role == .accepted, let kind = unread.getInteger(at: unread.readerIndex + 4, as: UInt8.self),
+        if role == .accepted, let kind = inputBuffer.getInteger(at: inputBuffer.readerIndex + 4, as: UInt8.self),
             kind != PeerFrameKind.ping.rawValue
         {
             keepAlive.hasCarriedMessages = true
         }
         // Nothing is left to read, so release the memory that a large frame may have needed.
-        if unread.readableBytes == 0 { unread = ByteBuffer() }
+        if inputBuffer.readableBytes == 0 { inputBuffer = ByteBuffer() }
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
-        deliver()
+        deliverReceivedMessages()
         context.fireChannelReadComplete()
     }
 
-    private func deliver() {
+    private func deliverReceivedMessages() {
         guard !received.isEmpty else { return }
         delivered = exchange(&received, with: [])
-        if !isClosed { hub.received(delivered, on: self) }
+        if !isClosed { hub.deliver(delivered, on: self) }
     }
 
     /// Reads and handles one frame. Returns `false` if the frame is incomplete.
     private func readFrame() throws(PeerCodecError) -> Bool {
-        guard let length = unread.getInteger(at: unread.readerIndex, endianness: .little, as: UInt32.self) else {
+        guard let length = inputBuffer.getInteger(at: inputBuffer.readerIndex, endianness: .little, as: UInt32.self)
+        else {
             return false
         }
         let limit = isEstablished ? PeerCodec.maximumFrameLength : PeerCodec.maximumHandshakeLength
         guard length >= 1, length <= limit else { throw .frameLength(length) }
-        guard unread.readableBytes >= 4 + Int(length) else {
+        guard inputBuffer.readableBytes >= 4 + Int(length) else {
             // The buffer grows to the frame's length in one step, so that a large frame is not copied repeatedly.
-            unread.reserveCapacity(minimumWritableBytes: 4 + Int(length) - unread.readableBytes)
+            inputBuffer.reserveCapacity(minimumWritableBytes: 4 + Int(length) - inputBuffer.readableBytes)
             return false
         }
-        unread.moveReaderIndex(forwardBy: 4)
-        guard var frame = unread.readSlice(length: Int(length)), let kind = frame.readInteger(as: UInt8.self) else {
+        inputBuffer.moveReaderIndex(forwardBy: 4)
+        guard var frame = inputBuffer.readSlice(length: Int(length)), let kind = frame.readInteger(as: UInt8.self)
+        else {
             throw .truncated
         }
-        try take(frame, kind: kind)
+        try handleFrame(frame, kind: kind)
         return true
     }
 
-    private func take(_ frame: ByteBuffer, kind: UInt8) throws(PeerCodecError) {
+    private func handleFrame(_ frame: ByteBuffer, kind: UInt8) throws(PeerCodecError) {
         switch (PeerFrameKind(rawValue: kind), role, isEstablished) {
         case (.messages, .accepted, true):
             keepAlive.hasCarriedMessages = true
-            try takeMessages(frame)
+            try decodeMessages(frame)
         case (.piece, .accepted, true):
             keepAlive.hasCarriedMessages = true
             hub.countTraffic(frame: frame.readableBytes + PeerCodec.prefixLength, messages: 0, corrupt: 0)
-            if let whole = try assembly.add(PeerPiece(frame)) { decodeLarge(whole) }
+            if let content = try incomingLargeFrame.add(PeerPiece(frame)) { decodeLarge(content) }
         case (.ping, _, true): (keepAlive.isPeerIdle, delivered) = (frame.readableBytes > 0, [])
         case (.ping, .accepted, false): break
         case (.hello, .accepted, false):
-            hub.hello(
+            hub.handleHello(
                 try frame.withUnsafeReadableBytes { bytes throws(PeerCodecError) in try PeerHello(bytes) }, on: self)
         case (.welcome, .dialled, false):
-            hub.welcome(
+            hub.handleWelcome(
                 try frame.withUnsafeReadableBytes { bytes throws(PeerCodecError) in try PeerHello(bytes) }, on: self)
         case (.messages, .dialled, false):
             var messages: [PeerMessage] = []
@@ -133,20 +137,22 @@ final class PeerConnection: ChannelInboundHandler {
             guard messages.count == 1, case .journal(.remembered(let mark?)) = messages[0] else {
                 throw .malformed(.hello)
             }
-            hub.receivedMark(of: mark, on: self)
+            hub.handleBootRejection(with: mark, on: self)
         case (.rejected, .dialled, false):
-            hub.refused(
-                try frame.withUnsafeReadableBytes { bytes throws(PeerCodecError) in PeerControlFrame.reason(bytes) },
+            hub.handleRejection(
+                try frame.withUnsafeReadableBytes { bytes throws(PeerCodecError) in
+                    PeerControlFrame.decodeRejectionReason(bytes)
+                },
                 on: self
             )
         default: throw .unknownTag(.frame, kind)
         }
     }
 
-    private func takeMessages(_ content: ByteBuffer) throws(PeerCodecError) {
+    private func decodeMessages(_ content: ByteBuffer) throws(PeerCodecError) {
         if received.isEmpty {
             received = exchange(&delivered, with: [])
-            received.removeAll(keepingCapacity: received.capacity <= Self.keptMessages)
+            received.removeAll(keepingCapacity: received.capacity <= Self.maximumReusedCapacity)
         }
         let before = received.count
         let corrupt = try content.withUnsafeReadableBytes { bytes throws(PeerCodecError) in
@@ -159,9 +165,9 @@ final class PeerConnection: ChannelInboundHandler {
     /// Decodes a large frame on another thread, because copying and verifying a large value takes so long that peers
     /// would consider this node down. Large messages are decoded one at a time, in order of arrival.
     private func decodeLarge(_ content: ByteBuffer) {
-        guard !isDecoding else { return undecoded.append(content) }
+        guard !isDecoding else { return undecodedFrames.append(content) }
         isDecoding = true
-        hub.inBackground {
+        hub.runInBackground {
             Result { () throws(PeerCodecError) -> ([PeerMessage], Int) in
                 var messages: [PeerMessage] = []
                 let corrupt = try content.withUnsafeReadableBytes { bytes throws(PeerCodecError) in
@@ -172,19 +178,19 @@ final class PeerConnection: ChannelInboundHandler {
         } then: { [self] result in
             isDecoding = false
             guard !isClosed else { return }
-            defer { if !isClosed, !undecoded.isEmpty { decodeLarge(undecoded.removeFirst()) } }
+            defer { if !isClosed, !undecodedFrames.isEmpty { decodeLarge(undecodedFrames.removeFirst()) } }
             switch result {
             case .success((let messages, let corrupt)):
                 hub.countTraffic(messages: messages.count, corrupt: corrupt)
-                hub.received(messages, on: self)
-            case .failure(let error): hub.malformed(self, error)
+                hub.deliver(messages, on: self)
+            case .failure(let error): hub.handleMalformedInput(self, error)
             }
         }
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         // Sending is deferred, because this runs within the flush that made the channel writable.
-        if channel.isWritable { context.eventLoop.assumeIsolated().execute { self.drain() } }
+        if channel.isWritable { context.eventLoop.assumeIsolated().execute { self.sendQueuedMessages() } }
         context.fireChannelWritabilityChanged()
     }
 
@@ -194,7 +200,7 @@ final class PeerConnection: ChannelInboundHandler {
     /// sent to the other side first.
     func close(sendingReason reason: String? = nil) {
         guard !isClosed else { return }
-        deliver()
+        deliverReceivedMessages()
         guard !isClosed else { return }
         isClosed = true
         if let reason {
@@ -203,11 +209,11 @@ final class PeerConnection: ChannelInboundHandler {
         } else {
             channel.close(promise: nil)
         }
-        hub.closed(self, dropped: sending.left)
-        sending = Sending()
-        assembly = IncomingLargeFrame()
-        (undecoded, delivered) = ([], [])
-        unread = ByteBuffer()
+        hub.handleClosed(self, dropped: sendState.remainingMessageCount)
+        sendState = SendState()
+        incomingLargeFrame = IncomingLargeFrame()
+        (undecodedFrames, delivered) = ([], [])
+        inputBuffer = ByteBuffer()
     }
 
     func channelInactive(context: ChannelHandlerContext) {
@@ -216,7 +222,7 @@ final class PeerConnection: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        hub.failed(self, error)
+        hub.handleConnectionError(self, error)
         close()
     }
 }

@@ -37,7 +37,7 @@ struct PeerHello: Hashable {
     static func firstGeneration() -> UInt64 { UInt64.random(in: 1..<1 << 31) << 32 }
 
     /// The part of a `generation` that identifies the process.
-    static func process(of generation: UInt64) -> UInt64 { generation & ~0xFFFF_FFFF }
+    static func processID(of generation: UInt64) -> UInt64 { generation & ~0xFFFF_FFFF }
 
     func frame(_ kind: PeerFrameKind, allocator: ByteBufferAllocator) -> ByteBuffer {
         let name = Array(identity.name.utf8.prefix(PeerHello.maximumNameLength))
@@ -84,7 +84,7 @@ struct PeerHello: Hashable {
         // A name that was truncated inside a character gets a replacement character. That is harmless, because the name
         // is only for display.
         let name = String(decoding: try reader.take(length), as: UTF8.self)
-        guard reader.left == 0 else { throw .trailingBytes(reader.left) }
+        guard reader.remainingBytes == 0 else { throw .trailingBytes(reader.remainingBytes) }
         identity = NodeIdentity(cluster: cluster, node: node, name: name, incarnation: incarnation, boot: boot)
     }
 }
@@ -122,7 +122,7 @@ enum PeerControlFrame {
         return buffer
     }
 
-    static func reason(_ content: UnsafeRawBufferPointer) -> String {
+    static func decodeRejectionReason(_ content: UnsafeRawBufferPointer) -> String {
         String(decoding: content.prefix(maximumTextLength), as: UTF8.self)
     }
 }

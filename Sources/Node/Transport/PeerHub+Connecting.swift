@@ -39,7 +39,7 @@ extension PeerHub {
                 return self.loop.makeSucceededFuture(channel.localAddress?.port ?? port)
             }
             .nonisolated()
-        self.binding = binding
+        self.bindResult = binding
         return binding
     }
 
@@ -60,30 +60,31 @@ extension PeerHub {
         return channel.eventLoop.makeCompletedFuture {
             let pipeline = channel.pipeline.syncOperations
             certificates?.track(channel, isPeer: true)
-            if let certificates { try pipeline.addHandler(certificates.peerHandler(isAccepted: isInbound)) }
+            if let certificates { try pipeline.addHandler(certificates.peerHandler(isInbound: isInbound)) }
             try pipeline.addHandler(connection)
         }
     }
 
     /// Handles a closed connection, whichever side has closed it.
     /// - Parameter dropped: the number of messages that the connection had not sent yet.
-    func closed(_ connection: PeerConnection, dropped: Int) {
+    func handleClosed(_ connection: PeerConnection, dropped: Int) {
         guard let node = connection.node, let link = links[node] else {
-            return linkState.count { $0.dropped += UInt64(dropped) }
+            return linkState.updateCounters { $0.dropped += UInt64(dropped) }
         }
-        var lost = dropped
+        var droppedCount = dropped
         if link.outgoing === connection {
             link.outgoing = nil
-            link.failure =
-                link.failure ?? (connection.isEstablished ? "the connection was closed" : "the peer is not responding")
-            lost += link.outbox.close()
-            report(link)
+            link.dialFailure =
+                link.dialFailure
+                ?? (connection.isEstablished ? "the connection was closed" : "the peer is not responding")
+            droppedCount += link.outbox.close()
+            reportStateChange(link)
             redialLater(link)
         } else if link.incoming === connection {
             link.incoming = nil
-            report(link)
+            reportStateChange(link)
         }
-        if lost > 0 { linkState.count { $0.dropped += UInt64(lost) } }
+        if droppedCount > 0 { linkState.updateCounters { $0.dropped += UInt64(droppedCount) } }
     }
 
     // MARK: - Timers
@@ -101,9 +102,9 @@ extension PeerHub {
         // have been read yet.
         let wasDelayed = now - tickedAt > TimeAmount(settings.silence / 2)
         tickedAt = now
-        let (intervals, mayIdle) = (KeepAlive.Intervals(settings), level >= ClusterLevel.quietLinks)
-        let isIdleRound = now >= idleRoundAt
-        if isIdleRound { idleRoundAt = now + intervals.idleDialerPing }
+        let (intervals, mayIdle) = (KeepAlive.Intervals(settings), level >= ClusterLevel.fewerIdlePings)
+        let isIdleRound = now >= nextIdlePingsAt
+        if isIdleRound { nextIdlePingsAt = now + intervals.idleDialerPingInterval }
         for connection in Array(connections.values) {
             guard !connection.isClosed else {
                 // The connection was closed, but the peer is not reading the final message. Stop waiting for its
@@ -112,7 +113,7 @@ extension PeerHub {
                 continue
             }
             guard connection.isEstablished else {
-                if !wasDelayed, now - connection.openedAt >= intervals.silence { timeOut(connection) }
+                if !wasDelayed, now - connection.openedAt >= intervals.timeout { timeOut(connection) }
                 continue
             }
             connection.outbox?.tick()
@@ -147,17 +148,17 @@ extension PeerHub {
         nameResolver.close()
         ticker?.cancel()
         ticker = nil
-        var ends: [EventLoopFuture<Void>] = dials.values.map { $0.map { _ in } }
-        ends += tasks.values
-        ends += connections.values.map { $0.channel.closeFuture }
-        if let binding { ends.append(binding.map { _ in }) }
+        var pendingFutures: [EventLoopFuture<Void>] = dials.values.map { $0.map { _ in } }
+        pendingFutures += backgroundTasks.values
+        pendingFutures += connections.values.map { $0.channel.closeFuture }
+        if let bindResult { pendingFutures.append(bindResult.map { _ in }) }
         if let listener {
-            ends.append(listener.closeFuture)
+            pendingFutures.append(listener.closeFuture)
             listener.close(promise: nil)
         }
-        for link in links.values { link.redial?.cancel() }
+        for link in links.values { link.scheduledRedial?.cancel() }
         for connection in Array(connections.values) { connection.close() }
         links = [:]
-        return EventLoopFuture.andAllComplete(ends, on: loop)
+        return EventLoopFuture.andAllComplete(pendingFutures, on: loop)
     }
 }

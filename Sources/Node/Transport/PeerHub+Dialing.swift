@@ -10,43 +10,45 @@ extension PeerHub {
         guard phase == .running, hasIdentity, link.dialGeneration == nil, link.outgoing == nil,
             links[link.address.node] === link
         else { return }
-        link.redial?.cancel()
-        link.redial = nil
+        link.scheduledRedial?.cancel()
+        link.scheduledRedial = nil
         lastGeneration += 1
         let generation = lastGeneration
         link.dialGeneration = generation
-        if let literal = PeerResolver.literal(link.address.host) { return connect(link, [literal]) }
-        link.awaitsName = true
-        if let response = nameResolver.resolution(link.address.host) { return resolved(link, response) }
-        guard link.lastReached ?? link.lastSeen != nil else { return }
+        if let literal = PeerResolver.parseIPAddress(link.address.host) { return connect(link, [literal]) }
+        link.isResolvingHost = true
+        if let response = nameResolver.cachedResultOrStartLookup(link.address.host) {
+            return handleResolution(link, response)
+        }
+        guard link.lastDialedAddress ?? link.lastInboundAddress != nil else { return }
         loop.assumeIsolated().scheduleTask(in: TimeAmount(settings.nameTimeout)) {
-            guard link.dialGeneration == generation, link.awaitsName else { return }
-            self.connect(link, self.remembered(link))
+            guard link.dialGeneration == generation, link.isResolvingHost else { return }
+            self.connect(link, self.lastKnownAddresses(link))
         }
     }
 
     /// Connects the links that were waiting for this host name to be resolved.
-    func resolved(_ host: String) {
-        for link in links.values where link.awaitsName && link.address.host == host {
-            if let response = nameResolver.resolution(host) { resolved(link, response) }
+    func handleResolution(_ host: String) {
+        for link in links.values where link.isResolvingHost && link.address.host == host {
+            if let response = nameResolver.cachedResultOrStartLookup(host) { handleResolution(link, response) }
         }
     }
 
     /// Connects to the addresses that a name resolved to, or to the last working addresses if resolution failed. DNS
     /// may also be slow to reflect that a peer has moved, so every second attempt uses the address where the peer was
     /// last seen.
-    private func resolved(_ link: PeerLink, _ response: PeerResolver.Resolution) {
-        let remembered = remembered(link)
+    private func handleResolution(_ link: PeerLink, _ response: PeerResolver.Resolution) {
+        let lastKnownAddresses = lastKnownAddresses(link)
         switch response {
         case .found(let addresses):
-            link.nameFailure = nil
-            connect(link, link.failures % 2 == 1 && !remembered.isEmpty ? remembered : addresses)
+            link.resolutionFailure = nil
+            connect(link, link.failedDialCount % 2 == 1 && !lastKnownAddresses.isEmpty ? lastKnownAddresses : addresses)
         case .failed(let cause):
-            link.nameFailure = cause
-            if remembered.isEmpty {
-                failed(link, cause)
+            link.resolutionFailure = cause
+            if lastKnownAddresses.isEmpty {
+                handleDialFailure(link, cause)
             } else {
-                connect(link, remembered)
+                connect(link, lastKnownAddresses)
             }
         }
     }
@@ -54,15 +56,17 @@ extension PeerHub {
     /// Returns the address to try instead of a DNS result: where this node last reached the peer, or where the peer
     /// last connected from. The caller replaces the port, because a peer connects from a random port, but listens on
     /// the port in the cluster map.
-    private func remembered(_ link: PeerLink) -> [SocketAddress] {
-        guard let lastReached = link.lastReached else { return link.lastSeen.map { [$0] } ?? [] }
-        guard let lastSeen = link.lastSeen, lastSeen.ipAddress != lastReached.ipAddress else { return [lastReached] }
-        return link.failures % 4 < 2 ? [lastSeen] : [lastReached]
+    private func lastKnownAddresses(_ link: PeerLink) -> [SocketAddress] {
+        guard let lastReached = link.lastDialedAddress else { return link.lastInboundAddress.map { [$0] } ?? [] }
+        guard let lastSeen = link.lastInboundAddress, lastSeen.ipAddress != lastReached.ipAddress else {
+            return [lastReached]
+        }
+        return link.failedDialCount % 4 < 2 ? [lastSeen] : [lastReached]
     }
 
     private func connect(_ link: PeerLink, _ addresses: [SocketAddress]) {
         guard let generation = link.dialGeneration else { return }
-        link.awaitsName = false
+        link.isResolvingHost = false
         let address = link.address
         let targets = addresses.map { found in
             var target = found
@@ -70,7 +74,7 @@ extension PeerHub {
             return target
         }
         let node = address.node
-        let dialled = ClientBootstrap(group: loop)
+        let connectFuture = ClientBootstrap(group: loop)
             .connectTimeout(TimeAmount(settings.connectTimeout))
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
             // Keep the buffer small, because heartbeats cannot overtake the data that the channel has buffered.
@@ -78,17 +82,17 @@ extension PeerHub {
             .channelInitializer { channel in self.prepare(channel, role: .dialled(node)) }
             .resolver(StaticResolver(loop: loop, addresses: targets))
             .connect(host: address.host, port: address.port)
-        dials[generation] = dialled
-        dialled.assumeIsolated().whenComplete { result in
+        dials[generation] = connectFuture
+        connectFuture.assumeIsolated().whenComplete { result in
             self.dials[generation] = nil
-            self.dialled(link, address, generation, result)
+            self.handleDialResult(link, address, generation, result)
         }
     }
 
-    private func dialled(
+    private func handleDialResult(
         _ link: PeerLink, _ address: PeerAddress, _ generation: UInt64, _ result: Result<any Channel, any Error>
     ) {
-        let isWanted = phase == .running && link.dialGeneration == generation
+        let isCurrentAttempt = phase == .running && link.dialGeneration == generation
         switch result {
         case .success(let channel):
             if link.dialGeneration == generation { link.dialGeneration = nil }
@@ -96,14 +100,14 @@ extension PeerHub {
                 channel.close(promise: nil)
                 return redialLater(link)
             }
-            guard isWanted, hasIdentity else { return connection.close() }
+            guard isCurrentAttempt, hasIdentity else { return connection.close() }
             guard address.host == link.address.host, address.port == link.address.port else {
                 connection.close()
                 return dial(link)
             }
             link.outgoing = connection
             connection.node = address.node
-            connection.keepQueueShort()
+            connection.limitKernelSendQueue()
             // The peer may send requests over its own connection before it accepts this connection. Opening the outbox
             // now queues the replies instead of dropping them.
             link.outbox.open()
@@ -113,13 +117,13 @@ extension PeerHub {
             if level >= ClusterLevel.largePings { connection.sendFrame(PeerControlFrame.largePings) }
             connection.sendFrame(hello.frame(.hello, allocator: channel.allocator))
         case .failure(let error):
-            if isWanted { failed(link, failureDescription(for: error)) }
+            if isCurrentAttempt { handleDialFailure(link, failureDescription(for: error)) }
         }
     }
 
-    private func failed(_ link: PeerLink, _ cause: String) {
-        (link.dialGeneration, link.awaitsName) = (nil, false)
-        link.failure = cause
+    private func handleDialFailure(_ link: PeerLink, _ cause: String) {
+        (link.dialGeneration, link.isResolvingHost) = (nil, false)
+        link.dialFailure = cause
         logger.debug(
             "failed to connect to peer",
             metadata: [
@@ -129,17 +133,17 @@ extension PeerHub {
     }
 
     func redialLater(_ link: PeerLink) {
-        guard phase == .running, links[link.address.node] === link, link.redial == nil else { return }
+        guard phase == .running, links[link.address.node] === link, link.scheduledRedial == nil else { return }
         // The backoff is reset only if the link had stayed up for at least `settings.silence`.
         if let since = link.establishedAt, NIODeadline.now() - since >= TimeAmount(settings.silence) {
             link.redialDelay = settings.redialMinimum
-            link.failures = 0
+            link.failedDialCount = 0
         } else {
-            link.failures += 1
+            link.failedDialCount += 1
         }
         link.establishedAt = nil
-        link.redial = loop.assumeIsolated().scheduleTask(in: link.nextRedialDelay(settings)) {
-            link.redial = nil
+        link.scheduledRedial = loop.assumeIsolated().scheduleTask(in: link.nextRedialDelay(settings)) {
+            link.scheduledRedial = nil
             self.dial(link)
         }
     }

@@ -11,10 +11,10 @@ extension PeerHub {
         guard phase == .running else { return }
         let node = link.address.node
         if link.isUp {
-            let since = link.presentSince ?? now
-            link.presentSince = since
-            if link.missingSince != nil {
-                link.missingSince = nil
+            let since = link.upSince ?? now
+            link.upSince = since
+            if link.downSince != nil {
+                link.downSince = nil
                 linkState.setFailure(nil, of: node)
             }
             // A link that fails repeatedly is reported once.
@@ -24,9 +24,9 @@ extension PeerHub {
             }
             return
         }
-        link.presentSince = nil
-        let since = link.missingSince ?? now
-        link.missingSince = since
+        link.upSince = nil
+        let since = link.downSince ?? now
+        link.downSince = since
         let failure = linkFailure(of: link, isLasting: now - since >= TimeAmount(settings.linkTimeout))
         linkState.setFailure(failure, of: node)
         guard failure.isLasting, !link.isFailureLogged else { return }
@@ -35,7 +35,7 @@ extension PeerHub {
         metadata["kv.error"] = "\(failure.cause)"
         // The address has worked before and the machine responds, so the process has exited. The controller reports the
         // node as down, so a notice is enough here.
-        if link.lastReached != nil,
+        if link.lastDialedAddress != nil,
             failure.cause == failureDescription(for: IOError(errnoCode: ECONNREFUSED, reason: "connect"))
         {
             return logger.notice("peer is down", metadata: metadata)
@@ -57,18 +57,18 @@ extension PeerHub {
                 peer: link.address, kind: .noInbound, cause: "the peer has not connected to this node",
                 isLasting: isLasting)
         }
-        if let cause = link.nameFailure {
+        if let cause = link.resolutionFailure {
             return PeerLinkFailure(
                 peer: link.address, kind: .unresolved, cause: "cannot resolve the peer's host name: \(cause)",
                 isLasting: isLasting)
         }
-        if link.awaitsName, link.failure == nil {
+        if link.isResolvingHost, link.dialFailure == nil {
             return PeerLinkFailure(
                 peer: link.address, kind: .unresolved, cause: "the peer's host name is still being resolved",
                 isLasting: isLasting)
         }
         return PeerLinkFailure(
-            peer: link.address, kind: .unreachable, cause: link.failure ?? "no response yet",
+            peer: link.address, kind: .unreachable, cause: link.dialFailure ?? "no response yet",
             isLasting: isLasting)
     }
 

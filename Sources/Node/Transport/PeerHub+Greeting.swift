@@ -7,30 +7,30 @@ internal import NIOCore
 /// Handles the handshake, and decides which connections are accepted.
 extension PeerHub {
     /// Handles the handshake of a peer that has dialed this node.
-    func hello(_ hello: PeerHello, on connection: PeerConnection) {
-        if let objection = objection(to: hello, on: connection) ?? bootObjection(to: hello, on: connection)
-            ?? staleness(of: hello)
+    func handleHello(_ hello: PeerHello, on connection: PeerConnection) {
+        if let reason = identityRejection(of: hello, on: connection) ?? bootRejection(of: hello, on: connection)
+            ?? staleConnectionRejection(of: hello)
         {
             // Until both sides have the same cluster map, unknown peers are normal.
             let isExpected = !hasIdentity || links[hello.identity.node] == nil
-            reportRejection(objection, level: isExpected ? .info : .warning)
+            reportRejection(reason, level: isExpected ? .info : .warning)
             sendMarkIfRolledBack(hello, on: connection)
-            connection.close(sendingReason: "node \(identity.name): \(objection)")
+            connection.close(sendingReason: "node \(identity.name): \(reason)")
             return
         }
         guard let link = links[hello.identity.node] else { return connection.close() }
-        link.boots.accept(caller: hello.identity.boot)
-        closeOtherBoots(of: link)
+        link.bootCounters.record(inbound: hello.identity.boot)
+        closeStaleConnections(of: link)
         let replaced = link.incoming
-        adopt(hello, on: connection)
+        markEstablished(hello, on: connection)
         link.incoming = connection
-        link.lastSeen = connection.channel.remoteAddress
+        link.lastInboundAddress = connection.channel.remoteAddress
         replaced?.close()
         let response = PeerHello(
-            identity: identity, expectedPeer: hello.identity.node, generation: PeerHello.process(of: lastGeneration),
+            identity: identity, expectedPeer: hello.identity.node, generation: PeerHello.processID(of: lastGeneration),
             level: level)
         connection.sendFrame(response.frame(.welcome, allocator: connection.channel.allocator))
-        report(link)
+        reportStateChange(link)
         // A restarted peer waits only briefly for this node to send back its `JournalMark`, so dial now instead of
         // waiting for the next redial.
         if replaced == nil { dial(link) }
@@ -41,9 +41,10 @@ extension PeerHub {
     /// the mark too, because the connection to its previous process may stay open for longer than the peer waits for
     /// marks.
     private func sendMarkIfRolledBack(_ hello: PeerHello, on connection: PeerConnection) {
-        guard hello.level >= ClusterLevel.journalMarks, let link = links[hello.identity.node], let mark = link.mark,
+        guard hello.level >= ClusterLevel.rollbackDetection, let link = links[hello.identity.node],
+            let mark = link.mark,
             mark.belongs(to: hello.identity), isCertified(connection, as: link),
-            bootObjection(to: hello, on: connection) != nil
+            bootRejection(of: hello, on: connection) != nil
         else { return }
         var position = 0
         let frame = PeerCodec.frame(
@@ -52,18 +53,19 @@ extension PeerHub {
     }
 
     /// Handles the `JournalMark` that a peer sends before it rejects this node's boot counter.
-    func receivedMark(of mark: JournalMark, on connection: PeerConnection) {
+    func handleBootRejection(with mark: JournalMark, on connection: PeerConnection) {
         guard case .dialled(let node) = connection.role, let link = links[node], isCertified(connection, as: link)
         else { return connection.close() }
         onEvent(.received(from: node, [.journal(.remembered(mark))]))
     }
 
+    /// Whether the connection's certificate is valid for the link's peer. Always `true` without TLS.
     func isCertified(_ connection: PeerConnection, as link: PeerLink) -> Bool {
         certificates == nil || link.address.admits(connection.channel.credential())
     }
 
     /// Handles the welcome with which a peer accepts a connection that this node has dialed.
-    func welcome(_ hello: PeerHello, on connection: PeerConnection) {
+    func handleWelcome(_ hello: PeerHello, on connection: PeerConnection) {
         guard case .dialled(let node) = connection.role, let link = links[node], link.outgoing === connection else {
             return connection.close()
         }
@@ -72,23 +74,24 @@ extension PeerHub {
                 connection, link,
                 "\(link.address.host):\(link.address.port) is node \(hello.identity.node), not \(node)")
         }
-        if let objection = objection(to: hello, on: connection) { return reject(connection, link, objection) }
-        guard link.boots.reach(hello.identity.boot) else {
-            return reject(connection, link, Self.rollback(of: hello.identity, after: link.boots.confirmed))
+        if let reason = identityRejection(of: hello, on: connection) { return reject(connection, link, reason) }
+        guard link.bootCounters.confirmOutbound(hello.identity.boot) else {
+            return reject(
+                connection, link, Self.rollbackMessage(of: hello.identity, after: link.bootCounters.confirmed))
         }
-        adopt(hello, on: connection)
-        closeOtherBoots(of: link)
+        markEstablished(hello, on: connection)
+        closeStaleConnections(of: link)
         connection.outbox = link.outbox
         link.establishedAt = .now()
-        link.lastReached = connection.channel.remoteAddress
-        link.failure = nil
-        report(link)
-        connection.drain()
+        link.lastDialedAddress = connection.channel.remoteAddress
+        link.dialFailure = nil
+        reportStateChange(link)
+        connection.sendQueuedMessages()
     }
 
     /// Handles a peer's rejection of this node. One side's cluster map may be out of date, so this node dials again,
     /// with the maximum delay.
-    func refused(_ reason: String, on connection: PeerConnection) {
+    func handleRejection(_ reason: String, on connection: PeerConnection) {
         guard case .dialled(let node) = connection.role, let link = links[node], link.outgoing === connection else {
             return connection.close()
         }
@@ -101,11 +104,11 @@ extension PeerHub {
     ) {
         reportRejection(reason, level: level)
         link.redialDelay = settings.redialMaximum
-        link.failure = reason
+        link.dialFailure = reason
         connection.close()
     }
 
-    private func adopt(_ hello: PeerHello, on connection: PeerConnection) {
+    private func markEstablished(_ hello: PeerHello, on connection: PeerConnection) {
         connection.node = hello.identity.node
         connection.boot = hello.identity.boot
         connection.generation = hello.generation
@@ -114,52 +117,53 @@ extension PeerHub {
 
     /// Returns why the sender of this hello is rejected because of its identity or certificate; `nil` if both are
     /// valid.
-    private func objection(to hello: PeerHello, on connection: PeerConnection) -> String? {
-        let other = hello.identity
-        let who = "node \(other.node) (\(other.name))"
-        guard hasIdentity else { return "\(who) connected before this node joined a cluster" }
-        guard other.cluster == identity.cluster else { return "\(who) belongs to another cluster" }
+    private func identityRejection(of hello: PeerHello, on connection: PeerConnection) -> String? {
+        let peer = hello.identity
+        let peerLabel = "node \(peer.node) (\(peer.name))"
+        guard hasIdentity else { return "\(peerLabel) connected before this node joined a cluster" }
+        guard peer.cluster == identity.cluster else { return "\(peerLabel) belongs to another cluster" }
         guard hello.expectedPeer == identity.node else {
-            return "\(who) expected node \(hello.expectedPeer), but this is node \(identity.node)"
+            return "\(peerLabel) expected node \(hello.expectedPeer), but this is node \(identity.node)"
         }
-        guard let link = links[other.node] else { return "\(who) is not in this node's cluster map" }
+        guard let link = links[peer.node] else { return "\(peerLabel) is not in this node's cluster map" }
         guard isCertified(connection, as: link) else {
-            return "\(who) presented a certificate that was not issued to \(link.address.name), or to an earlier node "
+            return
+                "\(peerLabel) presented a certificate that was not issued to \(link.address.name), or to an earlier node "
                 + "of that name"
         }
-        guard other.incarnation == link.address.incarnation else {
-            return "\(who) has a different data directory than the one in the cluster map"
+        guard peer.incarnation == link.address.incarnation else {
+            return "\(peerLabel) has a different data directory than the one in the cluster map"
         }
         return nil
     }
 
     /// Returns why this process of a known peer is rejected: it was rolled back, or another process of the peer is
     /// connected. Returns `nil` if neither applies.
-    private func bootObjection(to hello: PeerHello, on connection: PeerConnection) -> String? {
-        let other: NodeIdentity = hello.identity
-        guard let link = links[other.node] else { return nil }
+    private func bootRejection(of hello: PeerHello, on connection: PeerConnection) -> String? {
+        let peer: NodeIdentity = hello.identity
+        guard let link = links[peer.node] else { return nil }
         let host: String? = connection.channel.remoteAddress?.ipAddress
         let isOtherHost: Bool = link.incoming.map { $0.channel.remoteAddress?.ipAddress != host } ?? false
-        switch link.boots.objection(
-            toCaller: other.boot, reached: link.outgoing.flatMap { $0.isEstablished ? $0.boot : nil },
+        switch link.bootCounters.rejectionReason(
+            forInbound: peer.boot, outboundBoot: link.outgoing.flatMap { $0.isEstablished ? $0.boot : nil },
             isOtherProcess: link.isProcessAtAddress(hello.generation).map { !$0 } ?? isOtherHost)
         {
         case nil: return nil
-        case .rolledBack: return Self.rollback(of: other, after: link.boots.highest)
+        case .rolledBack: return Self.rollbackMessage(of: peer, after: link.bootCounters.highest)
         case .duplicate:
-            return "node \(other.node) (\(other.name)) is still connected at \(link.address.place): the caller has "
+            return "node \(peer.node) (\(peer.name)) is still connected at \(link.address.place): the caller has "
                 + "just replaced it, or runs on a copy of its data directory"
         }
     }
 
-    private static func rollback(of other: NodeIdentity, after boot: UInt64) -> String {
-        "node \(other.node) (\(other.name)) reported boot \(other.boot) after boot \(boot): its data directory was "
+    private static func rollbackMessage(of peer: NodeIdentity, after boot: UInt64) -> String {
+        "node \(peer.node) (\(peer.name)) reported boot \(peer.boot) after boot \(boot): its data directory was "
             + "rolled back"
     }
 
     /// Returns the reason to reject a connection if the same process has already opened a newer connection; otherwise
     /// `nil`.
-    private func staleness(of hello: PeerHello) -> String? {
+    private func staleConnectionRejection(of hello: PeerHello) -> String? {
         guard let incoming = links[hello.identity.node]?.incoming, incoming.boot == hello.identity.boot,
             hello.generation <= incoming.generation
         else { return nil }

@@ -29,10 +29,10 @@ final class PeerHub: @unchecked Sendable {
     var phase = Phase.idle
     var listener: (any Channel)?
     /// Completes once listening has succeeded or failed.
-    var binding: EventLoopFuture<Int>?
+    var bindResult: EventLoopFuture<Int>?
     var ticker: RepeatedTask?
     var tickedAt = NIODeadline.now()
-    var idleRoundAt = NIODeadline.now()
+    var nextIdlePingsAt = NIODeadline.now()
     var links: [NodeID: PeerLink] = [:]
     /// Every open connection, by its channel.
     var connections: [ObjectIdentifier: PeerConnection] = [:]
@@ -40,9 +40,9 @@ final class PeerHub: @unchecked Sendable {
     var dials: [UInt64: EventLoopFuture<any Channel>] = [:]
     var lastGeneration: UInt64 = PeerHello.firstGeneration()
     /// The work in progress on other threads, by task number.
-    var tasks: [UInt64: EventLoopFuture<Void>] = [:]
-    private var lastTask: UInt64 = 0
-    private var reasons: [(text: String, until: NIODeadline)] = []
+    var backgroundTasks: [UInt64: EventLoopFuture<Void>] = [:]
+    private var lastTaskNumber: UInt64 = 0
+    private var recentRejections: [(text: String, until: NIODeadline)] = []
 
     init(
         identity: NodeIdentity, loop: any EventLoop, settings: PeerNetworkSettings, certificates: ClusterCertificates?,
@@ -57,7 +57,7 @@ final class PeerHub: @unchecked Sendable {
         self.nameResolver = nameResolver
         self.logger = logger
         self.onEvent = onEvent
-        nameResolver.onResponse = { [weak self] host in self?.resolved(host) }
+        nameResolver.onLookupFinished = { [weak self] host in self?.handleResolution(host) }
     }
 
     /// Whether this node has a node ID and a cluster. Without both, it has no peers.
@@ -67,12 +67,12 @@ final class PeerHub: @unchecked Sendable {
 
     func setPeers(_ addresses: [PeerAddress]) {
         guard phase != .closed else { return }
-        var wanted: [NodeID: PeerAddress] = [:]
-        for address in addresses where address.node != identity.node { wanted[address.node] = address }
-        for (node, link) in links where wanted[node] == nil { remove(link) }
-        for address in addresses where wanted[address.node] == address {
+        var addressesByNode: [NodeID: PeerAddress] = [:]
+        for address in addresses where address.node != identity.node { addressesByNode[address.node] = address }
+        for (node, link) in links where addressesByNode[node] == nil { remove(link) }
+        for address in addresses where addressesByNode[address.node] == address {
             if let link = links[address.node] {
-                change(link, to: address)
+                updateAddress(link, to: address)
             } else {
                 let link = PeerLink(address, settings: settings)
                 links[address.node] = link
@@ -87,15 +87,15 @@ final class PeerHub: @unchecked Sendable {
         links[link.address.node] = nil
         linkState.setOutbox(nil, of: link.address.node)
         linkState.setFailure(nil, of: link.address.node)
-        link.redial?.cancel()
+        link.scheduledRedial?.cancel()
         link.dialGeneration = nil
     }
 
-    private func change(_ link: PeerLink, to address: PeerAddress) {
+    private func updateAddress(_ link: PeerLink, to address: PeerAddress) {
         let old = link.address
         link.address = address
         if old.incarnation != address.incarnation {
-            link.boots = PeerBoots(address.boot)
+            link.bootCounters = PeerBootCounters(address.boot)
             disconnect(link)
         } else if old.host != address.host || old.port != address.port {
             link.redialDelay = settings.redialMinimum
@@ -108,15 +108,15 @@ final class PeerHub: @unchecked Sendable {
                 connection.close()
             }
         }
-        link.boots.learn(fromMap: address.boot)
-        closeOtherBoots(of: link)
+        link.bootCounters.update(fromMap: address.boot)
+        closeStaleConnections(of: link)
         if link.outgoing == nil, old != address { dial(link) }
     }
 
     func setIdentity(_ new: NodeIdentity) {
         guard phase != .closed, new != identity else { return }
         identity = new
-        if let own = links[new.node] { remove(own) }
+        if let linkToSelf = links[new.node] { remove(linkToSelf) }
         for link in links.values {
             disconnect(link)
             dial(link)
@@ -127,13 +127,13 @@ final class PeerHub: @unchecked Sendable {
     private func disconnect(_ link: PeerLink) {
         link.outgoing?.close()
         link.incoming?.close()
-        report(link)
+        reportStateChange(link)
     }
 
     /// Closes the link's connections to or from other processes of the peer. A link must not combine connections of two
     /// processes, even if both still seem open.
-    func closeOtherBoots(of link: PeerLink) {
-        let boot: UInt64 = link.boots.highest
+    func closeStaleConnections(of link: PeerLink) {
+        let boot: UInt64 = link.bootCounters.highest
         if let outgoing = link.outgoing, outgoing.isEstablished, outgoing.boot != boot { outgoing.close() }
         if let incoming = link.incoming, incoming.boot != boot || link.isProcessAtAddress(incoming.generation) == false
         {
@@ -143,15 +143,15 @@ final class PeerHub: @unchecked Sendable {
 
     // MARK: - Events for the node
 
-    func received(_ messages: [PeerMessage], on connection: PeerConnection) {
+    func deliver(_ messages: [PeerMessage], on connection: PeerConnection) {
         guard let node = connection.node, links[node]?.incoming === connection else { return }
         onEvent(.received(from: node, messages))
     }
 
-    func drain(_ node: NodeID) { links[node]?.outgoing?.drain() }
+    func sendQueuedMessages(_ node: NodeID) { links[node]?.outgoing?.sendQueuedMessages() }
 
     /// Notifies the node if the link has come up or gone down since the last report.
-    func report(_ link: PeerLink) {
+    func reportStateChange(_ link: PeerLink) {
         guard link.isUp != link.isReportedUp else { return }
         link.isReportedUp = link.isUp
         let node = link.address.node
@@ -164,18 +164,18 @@ final class PeerHub: @unchecked Sendable {
 
     /// Reports to the node and the log why a connection was rejected, unless the same reason was reported recently.
     func reportRejection(_ reason: String, level: Logger.Level = .warning) {
-        linkState.count { $0.rejected += 1 }
+        linkState.updateCounters { $0.rejected += 1 }
         let now = NIODeadline.now()
-        reasons.removeAll { $0.until <= now }
-        guard !reasons.contains(where: { $0.text == reason }) else { return }
-        if reasons.count >= 32 { reasons.removeFirst() }
-        reasons.append((reason, now + TimeAmount(settings.repeatReason)))
+        recentRejections.removeAll { $0.until <= now }
+        guard !recentRejections.contains(where: { $0.text == reason }) else { return }
+        if recentRejections.count >= 32 { recentRejections.removeFirst() }
+        recentRejections.append((reason, now + TimeAmount(settings.repeatReason)))
         logger.log(level: level, "peer rejected", metadata: ["kv.reason": "\(reason)"])
         onEvent(.rejected(reason))
     }
 
     func countTraffic(frame bytes: Int, messages: Int, corrupt: Int) {
-        linkState.count { counters in
+        linkState.updateCounters { counters in
             counters.framesIn += 1
             counters.bytesIn += UInt64(bytes)
             counters.messagesIn += UInt64(messages)
@@ -185,37 +185,37 @@ final class PeerHub: @unchecked Sendable {
 
     /// Counts the messages of a received frame.
     func countTraffic(messages: Int, corrupt: Int) {
-        linkState.count { counters in
+        linkState.updateCounters { counters in
             counters.messagesIn += UInt64(messages)
             counters.corrupt += UInt64(corrupt)
         }
     }
 
     /// Runs long work on another thread, and continues on the event loop with its result.
-    func inBackground<Value: Sendable>(
+    func runInBackground<Value: Sendable>(
         _ work: @escaping @Sendable () -> Value, then completion: @escaping (Value) -> Void
     ) {
-        lastTask += 1
-        let number = lastTask
+        lastTaskNumber += 1
+        let number = lastTaskNumber
         let done = NIOThreadPool.singleton.runIfActive(eventLoop: loop, work)
-        tasks[number] = done.map { _ in }
+        backgroundTasks[number] = done.map { _ in }
         done.assumeIsolated().whenComplete { result in
-            self.tasks[number] = nil
+            self.backgroundTasks[number] = nil
             // The future fails only when the whole process is exiting.
             if case .success(let value) = result { completion(value) }
         }
     }
 
     func countTraffic(sentFrames: Int, bytes: Int, messages: Int) {
-        linkState.count { counters in
+        linkState.updateCounters { counters in
             counters.framesOut += UInt64(sentFrames)
             counters.bytesOut += UInt64(bytes)
             counters.messagesOut += UInt64(messages)
         }
     }
 
-    func malformed(_ connection: PeerConnection, _ error: PeerCodecError) {
-        linkState.count { $0.malformed += 1 }
+    func handleMalformedInput(_ connection: PeerConnection, _ error: PeerCodecError) {
+        linkState.updateCounters { $0.malformed += 1 }
         logger.warning(
             "peer connection closed: malformed message",
             metadata: ["kv.peer": "\(name(of: connection))", "kv.error": "\(error)"])
@@ -229,9 +229,9 @@ final class PeerHub: @unchecked Sendable {
         }
     }
 
-    func failed(_ connection: PeerConnection, _ error: any Error) {
+    func handleConnectionError(_ connection: PeerConnection, _ error: any Error) {
         if case .dialled(let node) = connection.role, !connection.isEstablished, let link = links[node] {
-            link.failure = failureDescription(for: error)
+            link.dialFailure = failureDescription(for: error)
         }
         logger.debug(
             "peer connection failed", metadata: ["kv.peer": "\(name(of: connection))", "kv.error": "\(error)"])

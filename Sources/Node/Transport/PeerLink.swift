@@ -12,35 +12,36 @@ final class PeerLink {
     var incoming: PeerConnection?
     /// Whether the link was last reported as up.
     var isReportedUp = false
-    var boots: PeerBoots
+    var bootCounters: PeerBootCounters
     /// The peer's last announced journal mark: see `PeerLinks.remember`.
     var mark: JournalMark?
     /// The `PeerHello.generation` of the current dial. Connections that result from older dials are closed.
     var dialGeneration: UInt64?
-    var redial: Scheduled<Void>?
+    var scheduledRedial: Scheduled<Void>?
     var redialDelay: Duration
     var establishedAt: NIODeadline?
     /// Whether the current dial is waiting for the peer's host name to be resolved.
-    var awaitsName = false
+    var isResolvingHost = false
     /// The address at which the peer last accepted a connection from this node. It is a fallback for a host name that
     /// cannot be resolved.
-    var lastReached: SocketAddress?
-    var lastSeen: SocketAddress?
+    var lastDialedAddress: SocketAddress?
+    /// The address from which the peer last connected. It is a second fallback.
+    var lastInboundAddress: SocketAddress?
     /// The number of failed dials since the last successful one.
-    var failures = 0
+    var failedDialCount = 0
     /// Why the last dial failed.
-    var failure: String?
+    var dialFailure: String?
     /// Why the peer's host name currently does not resolve.
-    var nameFailure: String?
+    var resolutionFailure: String?
     /// When the link went down; `nil` while it is up.
-    var missingSince: NIODeadline?
-    var presentSince: NIODeadline?
+    var downSince: NIODeadline?
+    var upSince: NIODeadline?
     /// Whether the link's failure has been logged.
     var isFailureLogged = false
 
     init(_ address: PeerAddress, settings: PeerNetworkSettings) {
         self.address = address
-        boots = PeerBoots(address.boot)
+        bootCounters = PeerBootCounters(address.boot)
         redialDelay = settings.redialMinimum
         outbox = PeerOutbox(
             maximumBytes: settings.maximumQueueBytes, maximumLargeBytes: settings.maximumLargeQueueBytes)
@@ -54,22 +55,22 @@ final class PeerLink {
     /// peer's address. Returns `nil` if there is no connection to that process, or if the process runs release 0.2.0 or
     /// older, whose welcome only repeats the hello's generation.
     func isProcessAtAddress(_ generation: UInt64) -> Bool? {
-        guard let outgoing, outgoing.isEstablished, outgoing.generation == PeerHello.process(of: outgoing.generation)
+        guard let outgoing, outgoing.isEstablished, outgoing.generation == PeerHello.processID(of: outgoing.generation)
         else { return nil }
-        return outgoing.generation == PeerHello.process(of: generation)
+        return outgoing.generation == PeerHello.processID(of: generation)
     }
 
     /// Forgets the addresses of a peer that has moved.
     func forgetAddresses() {
-        (lastReached, lastSeen) = (nil, nil)
-        if awaitsName { (awaitsName, dialGeneration) = (false, nil) }
+        (lastDialedAddress, lastInboundAddress) = (nil, nil)
+        if isResolvingHost { (isResolvingHost, dialGeneration) = (false, nil) }
     }
 
     /// Returns the delay before the next dial. It doubles each time, and has jitter so that two nodes do not stay
     /// synchronized.
     func nextRedialDelay(_ settings: PeerNetworkSettings) -> TimeAmount {
-        let now = redialDelay
+        let delay = redialDelay
         redialDelay = min(redialDelay * 2, settings.redialMaximum)
-        return TimeAmount(now / 2 + (now / 2) * Double.random(in: 0...1))
+        return TimeAmount(delay / 2 + (delay / 2) * Double.random(in: 0...1))
     }
 }

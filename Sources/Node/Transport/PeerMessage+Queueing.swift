@@ -61,7 +61,7 @@ extension PeerMessage {
 
     /// Whether the message is a response to a candidate. A candidate repeats its request several times a second, so
     /// such responses are often duplicated.
-    var isForElection: Bool {
+    var isElectionResponse: Bool {
         switch self {
         case .machine(_, _, .promised), .machine(_, _, .predecessor): true
         default: false
@@ -98,6 +98,6 @@ extension PeerMessage {
 struct QueuedMessage: Sendable {
     let message: PeerMessage
     /// The message's memory use in bytes.
-    let cost: Int
+    let memoryBytes: Int
     let identity: MessageIdentity?
 }

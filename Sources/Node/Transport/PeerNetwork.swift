@@ -98,12 +98,16 @@ public final class PeerNetwork: PeerTransport {
     /// capacity. From another thread, it wakes the loop once for all messages that are queued before the loop runs.
     public func send(_ messages: [PeerMessage], to node: NodeID) {
         guard let outbox = linkState.outbox(of: node) else {
-            return linkState.count { $0.dropped += UInt64(messages.count) }
+            return linkState.updateCounters { $0.dropped += UInt64(messages.count) }
         }
         let (wake, dropped) = outbox.append(messages)
-        if dropped > 0 { linkState.count { $0.dropped += UInt64(dropped) } }
+        if dropped > 0 { linkState.updateCounters { $0.dropped += UInt64(dropped) } }
         guard wake else { return }
-        if hub.loop.inEventLoop { hub.drain(node) } else { hub.loop.execute { [hub] in hub.drain(node) } }
+        if hub.loop.inEventLoop {
+            hub.sendQueuedMessages(node)
+        } else {
+            hub.loop.execute { [hub] in hub.sendQueuedMessages(node) }
+        }
     }
 
     /// The peers last reported as connected, sorted by node ID.

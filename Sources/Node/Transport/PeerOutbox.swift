@@ -10,13 +10,13 @@ internal import Synchronization
 /// order.
 final class PeerOutbox: Sendable {
     /// The size in bytes from which a message is treated as large.
-    static let largeLength = PeerCodec.targetFrameLength
-    /// The size in bytes from which a response to a candidate is treated as large. It is lower than `largeLength`,
-    /// because duplicates of these responses would saturate a slow link.
-    private static let largeElectionLength: Int = 16 << 10
+    static let largeMessageThreshold = PeerCodec.targetFrameLength
+    /// The size in bytes from which a response to a candidate is treated as large. It is lower than
+    /// `largeMessageThreshold`, because duplicates of these responses would saturate a slow link.
+    private static let largeElectionResponseThreshold: Int = 16 << 10
     /// How much data may be queued ahead of an urgent message. Sending it takes a tenth of a second at 10 Mbit/s.
-    private static let readyBytes: Int = 128 << 10
-    private static let turnBytes: Int = 64 << 10
+    private static let maximumReadyBytes: Int = 128 << 10
+    private static let backlogBatchBytes: Int = 64 << 10
 
     private struct State {
         /// The ready queue: the messages that are sent next.
@@ -24,7 +24,7 @@ final class PeerOutbox: Sendable {
         /// The size of `messages`, and of messages that were taken and not yet released.
         var bytes = 0
         var backlog = PeerBacklog()
-        var large = LargeMessageQueue()
+        var largeQueue = LargeMessageQueue()
         var isOpen = false
         /// Whether the loop will check the queue anyway, so that the loop need not be woken.
         var isWakeUpPending = false
@@ -40,32 +40,33 @@ final class PeerOutbox: Sendable {
     }
 
     var isHalfFull: Bool {
-        state.locked { $0.bytes + $0.backlog.bytes >= maximumBytes / 2 || $0.large.bytes >= maximumLargeBytes / 2 }
+        state.locked { $0.bytes + $0.backlog.bytes >= maximumBytes / 2 || $0.largeQueue.bytes >= maximumLargeBytes / 2 }
     }
 
     /// The memory use of a queued message: its array element and its content.
-    static func cost(of message: PeerMessage) -> Int {
+    static func memoryBytes(of message: PeerMessage) -> Int {
         MemoryLayout<PeerMessage>.stride + PeerCodec.length(of: message)
     }
 
     /// Appends the messages that fit, and drops the rest.
     /// - Returns: whether the caller must wake the event loop, and the number of dropped messages.
     func append(_ messages: [PeerMessage]) -> (wake: Bool, dropped: Int) {
-        var cost = 0
-        for message in messages { cost += PeerOutbox.cost(of: message) }
+        var totalBytes = 0
+        for message in messages { totalBytes += PeerOutbox.memoryBytes(of: message) }
         return state.locked { state in
             guard state.isOpen else { return (false, messages.count) }
             var dropped = 0
-            if state.bytes + cost <= min(Self.readyBytes, maximumBytes), state.backlog.isEmpty, state.large.isEmpty,
-                cost < Self.largeElectionLength || !messages.contains(where: \.isForElection)
+            if state.bytes + totalBytes <= min(Self.maximumReadyBytes, maximumBytes), state.backlog.isEmpty,
+                state.largeQueue.isEmpty,
+                totalBytes < Self.largeElectionResponseThreshold || !messages.contains(where: \.isElectionResponse)
             {
                 if state.messages.isEmpty { state.messages = messages } else { state.messages += messages }
-                state.bytes += cost
+                state.bytes += totalBytes
             } else {
                 for message in messages where !append(message, to: &state) { dropped += 1 }
             }
             let wake =
-                !state.isWakeUpPending && !(state.messages.isEmpty && state.backlog.isEmpty && state.large.isEmpty)
+                !state.isWakeUpPending && !(state.messages.isEmpty && state.backlog.isEmpty && state.largeQueue.isEmpty)
             if wake { state.isWakeUpPending = true }
             return (wake, dropped)
         }
@@ -74,48 +75,55 @@ final class PeerOutbox: Sendable {
     /// Queues one message. Returns `false` if the message is dropped for lack of space. Skipping a duplicate returns
     /// `true`.
     private func append(_ message: PeerMessage, to state: inout State) -> Bool {
-        let queued = QueuedMessage(message: message, cost: PeerOutbox.cost(of: message), identity: message.identity)
-        if let identity = queued.identity { state.large.remove(supersededBy: identity) }
-        let isLarge: Bool = queued.cost >= (message.isForElection ? Self.largeElectionLength : Self.largeLength)
-        if isLarge || state.large.isNeeded(by: message) {
-            if let identity = queued.identity, state.large.has(identity) { return true }
-            guard queued.cost <= PeerCodec.maximumFrameLength,
-                state.large.isEmpty || state.large.bytes + queued.cost <= maximumLargeBytes
+        let queued = QueuedMessage(
+            message: message, memoryBytes: PeerOutbox.memoryBytes(of: message), identity: message.identity)
+        if let identity = queued.identity { state.largeQueue.remove(supersededBy: identity) }
+        let isLarge: Bool =
+            queued.memoryBytes
+            >= (message.isElectionResponse ? Self.largeElectionResponseThreshold : Self.largeMessageThreshold)
+        if isLarge || state.largeQueue.holdsPrerequisite(of: message) {
+            if let identity = queued.identity, state.largeQueue.contains(identity) { return true }
+            guard queued.memoryBytes <= PeerCodec.maximumFrameLength,
+                state.largeQueue.isEmpty || state.largeQueue.bytes + queued.memoryBytes <= maximumLargeBytes
             else { return false }
-            state.large.append(queued)
+            state.largeQueue.append(queued)
         } else if message.isUrgent
-            || state.bytes + queued.cost <= Self.readyBytes && !state.backlog.has(message.flow)
+            || state.bytes + queued.memoryBytes <= Self.maximumReadyBytes && !state.backlog.contains(message.flow)
         {
-            guard state.bytes + queued.cost <= maximumBytes else { return false }
-            makeReady(queued, in: &state)
+            guard state.bytes + queued.memoryBytes <= maximumBytes else { return false }
+            appendToReadyQueue(queued, in: &state)
         } else {
-            if let identity = queued.identity, state.backlog.has(identity) { return true }
-            guard state.bytes + state.backlog.bytes + queued.cost <= maximumBytes else { return false }
+            if let identity = queued.identity, state.backlog.contains(identity) { return true }
+            guard state.bytes + state.backlog.bytes + queued.memoryBytes <= maximumBytes else { return false }
             state.backlog.append(queued)
         }
         return true
     }
 
-    private func makeReady(_ queued: QueuedMessage, in state: inout State) {
-        guard state.large.isEmpty || !queued.message.mustNotOvertake else { return state.large.append(queued) }
+    private func appendToReadyQueue(_ queued: QueuedMessage, in state: inout State) {
+        guard state.largeQueue.isEmpty || !queued.message.mustNotOvertake else {
+            return state.largeQueue.append(queued)
+        }
         state.messages.append(queued.message)
-        state.bytes += queued.cost
+        state.bytes += queued.memoryBytes
     }
 
     /// Takes the next small messages. If none are waiting, the next `append` wakes the event loop.
     func take() -> [PeerMessage] {
         state.locked { state in
-            let target = state.bytes + Self.turnBytes
+            let target = state.bytes + Self.backlogBatchBytes
             while !state.backlog.isEmpty, state.bytes < target {
-                for queued in state.backlog.takeTurn(limit: target - state.bytes) { makeReady(queued, in: &state) }
+                for queued in state.backlog.takeFromNextFlow(limit: target - state.bytes) {
+                    appendToReadyQueue(queued, in: &state)
+                }
             }
-            if state.messages.isEmpty, !state.large.hasNext { state.isWakeUpPending = false }
+            if state.messages.isEmpty, !state.largeQueue.canStartNext { state.isWakeUpPending = false }
             return exchange(&state.messages, with: [])
         }
     }
 
     /// Takes the next large message; its space stays reserved until `releaseLarge`.
-    func takeLarge() -> PeerMessage? { state.locked { $0.large.take() } }
+    func takeLarge() -> PeerMessage? { state.locked { $0.largeQueue.startNext() } }
 
     /// Frees the space of messages that were taken and have been sent.
     func release(_ bytes: Int) {
@@ -123,10 +131,10 @@ final class PeerOutbox: Sendable {
     }
 
     /// Removes the large message that was taken and has been sent.
-    func releaseLarge() { state.locked { $0.large.release() } }
+    func releaseLarge() { state.locked { $0.largeQueue.markSent() } }
 
     /// Ages the list of sent large messages. Call it about every 50 ms.
-    func tick() { state.locked { $0.large.tick() } }
+    func tick() { state.locked { $0.largeQueue.tick() } }
 
     func open() {
         state.locked { $0 = State(isOpen: true) }
@@ -135,10 +143,10 @@ final class PeerOutbox: Sendable {
     /// Drops all messages that are waiting or only partly sent, and returns their number.
     func close() -> Int {
         let waiting = state.locked { state in
-            let left = state
+            let previous = state
             state = State()
-            return left
+            return previous
         }
-        return waiting.messages.count + waiting.backlog.count + waiting.large.count
+        return waiting.messages.count + waiting.backlog.count + waiting.largeQueue.count
     }
 }

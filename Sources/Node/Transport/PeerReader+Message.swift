@@ -7,8 +7,8 @@ extension PeerReader {
     /// Reads the next message; `nil` if it was skipped because its record does not match its checksum and key.
     mutating func message() throws(PeerCodecError) -> PeerMessage? {
         let raw = try number(UInt8.self)
-        let isRepeated = raw & PeerTag.isRepeated != 0
-        guard let tag = PeerTag(rawValue: raw & ~PeerTag.isRepeated) else { throw .unknownTag(.message, raw) }
+        let isRepeated = raw & PeerTag.sameHeaderFlag != 0
+        guard let tag = PeerTag(rawValue: raw & ~PeerTag.sameHeaderFlag) else { throw .unknownTag(.message, raw) }
         switch tag {
         case _ where isRepeated: break
         case .requestBackup, .requestVersionFloor: return try request(tag)
@@ -16,7 +16,8 @@ extension PeerReader {
         case .requestSaveCursor, .requestCursor, .requestApplication: return try request(tag)
         case .replyCursor, .replyApplication: return try reply(tag)
         case .requestOperation, .requestList, .requestReplica, .requestWatch, .requestDetour: return try request(tag)
-        case .replyOutcome, .replyList, .replyReplica, .replyChanges, .replyChangesTogether: return try reply(tag)
+        case .replyOutcome, .replyList, .replyReplica, .replyChanges, .replyChangesWithTransactions:
+            return try reply(tag)
         case .journalQuery: return .journal(.query)
         case .journalRemembered: return .journal(.remembered(try flag() ? try journalMark() : nil))
         case .journalReached: return .journal(.reached(try journalMark()))
@@ -38,7 +39,7 @@ extension PeerReader {
             epoch: part.number(at: 2, UInt64.self), ballot: part.ballot(at: 10),
             purgeEpoch: part.number(at: 22, UInt64.self))
         let context = PeerContext(partition: PartitionID(part.number(at: 0, UInt16.self)), header: header)
-        begin(context)
+        setContext(context)
         return context
     }
 
@@ -83,11 +84,11 @@ extension PeerReader {
             let digest = try digest()
             guard try flag() else { return .promised(digest, .corrupt) }
             return try register().map { .promised(digest, .found($0)) }
-        default: return try rareMessage(tag)
+        default: return try infrequentMessage(tag)
         }
     }
 
-    private mutating func rareMessage(_ tag: PeerTag) throws(PeerCodecError) -> Message {
+    private mutating func infrequentMessage(_ tag: PeerTag) throws(PeerCodecError) -> Message {
         switch tag {
         case .preVote:
             let isForced = try flag()
@@ -119,13 +120,13 @@ extension PeerReader {
         case .handOver: return .handOver
         case .resigned: return .resigned
         case .install: return .install(try membership())
-        case .preVoteSized:
+        case .preVoteWithQuorums:
             let isForced = try flag()
-            return .preVote(try sizedMembership(), isForced: isForced)
-        case .prepareSized:
+            return .preVote(try membershipWithQuorums(), isForced: isForced)
+        case .prepareWithQuorums:
             let isForced = try flag()
-            return .prepare(try sizedMembership(), isForced: isForced)
-        case .installSized: return .install(try sizedMembership())
+            return .prepare(try membershipWithQuorums(), isForced: isForced)
+        case .installWithQuorums: return .install(try membershipWithQuorums())
         case .rejected: return .rejected(try rejection())
         case .accept, .accepted, .confirm, .confirmed, .verify, .verified, .copy, .copied, .copyAll, .copiedAll, .query,
             .known, .apply, .applied,
@@ -133,7 +134,7 @@ extension PeerReader {
             .requestBackup, .replyBackup, .requestVersionFloor,
             .register, .promisedRegister, .requestOperation, .requestList, .requestReplica, .requestWatch,
             .requestDetour, .replyOutcome, .replyList,
-            .replyReplica, .replyChanges, .replyChangesTogether:
+            .replyReplica, .replyChanges, .replyChangesWithTransactions:
             throw .unknownTag(.message, tag.rawValue)
         }
     }
@@ -148,13 +149,13 @@ extension PeerReader {
     private mutating func register() throws(PeerCodecError) -> Register? {
         var register = Register(version: try version(), entries: [])
         var isIntact = true
-        let entries: Int = try count(of: 8)
-        register.entries.reserveCapacity(min(entries, 1_024))
-        for _ in 0..<entries {
+        let entryCount: Int = try readCount(minimumBytesEach: 8)
+        register.entries.reserveCapacity(min(entryCount, 1_024))
+        for _ in 0..<entryCount {
             var expected: [Register.Expectation] = []
-            let keys: Int = try count(of: 4)
-            expected.reserveCapacity(keys)
-            for _ in 0..<keys {
+            let keyCount: Int = try readCount(minimumBytesEach: 4)
+            expected.reserveCapacity(keyCount)
+            for _ in 0..<keyCount {
                 expected.append(Register.Expectation(key: try key(), version: try version()))
             }
             let writes = try records()
@@ -165,7 +166,7 @@ extension PeerReader {
     }
 
     private mutating func walkPage() throws(PeerCodecError) -> WalkPage {
-        let count = try count(of: 4)
+        let count = try readCount(minimumBytesEach: 4)
         var entries: [WalkPage.Entry] = []
         entries.reserveCapacity(count)
         for _ in 0..<count { entries.append(WalkPage.Entry(key: try key(), version: try version())) }
@@ -173,7 +174,7 @@ extension PeerReader {
     }
 
     private mutating func keys() throws(PeerCodecError) -> [Key] {
-        let count = try count(of: 2)
+        let count = try readCount(minimumBytesEach: 2)
         var keys: [Key] = []
         keys.reserveCapacity(count)
         for _ in 0..<count { keys.append(try key()) }
@@ -182,7 +183,7 @@ extension PeerReader {
 
     private mutating func recentVersions() throws(PeerCodecError) -> RecentVersions {
         let digest = try digest()
-        let count = try count(of: 3)
+        let count = try readCount(minimumBytesEach: 3)
         var entries: [RecentVersions.Entry] = []
         entries.reserveCapacity(count)
         for _ in 0..<count {

@@ -17,7 +17,7 @@ extension PeerReader {
                     : .operation(partition, operation, timeoutMilliseconds: timeout))
         case .requestList:
             let partitions = try partitions()
-            let prefix = try bytes(try count(of: 1))
+            let prefix = try bytes(try readCount(minimumBytesEach: 1))
             let after = try optionalKey()
             let limit = try number(UInt32.self)
             return .request(
@@ -28,16 +28,18 @@ extension PeerReader {
             return .request(id: id, .versionFloor(PartitionID(try number(UInt16.self)), try number(UInt64.self)))
         case .requestApplication:
             let (partition, mayRelay) = (PartitionID(try number(UInt16.self)), try flag())
-            return .request(id: id, .application(partition, try bytes(try count(of: 1)), mayRelay: mayRelay))
+            return .request(
+                id: id, .application(partition, try bytes(try readCount(minimumBytesEach: 1)), mayRelay: mayRelay))
         case .requestSaveCursor:
-            return .request(id: id, .saveCursor(checkpoint: try number(UInt64.self), try bytes(try count(of: 1))))
+            return .request(
+                id: id, .saveCursor(checkpoint: try number(UInt64.self), try bytes(try readCount(minimumBytesEach: 1))))
         case .requestCursor: return .request(id: id, .cursor(checkpoint: try number(UInt64.self)))
         case .requestReplica:
             let partition = PartitionID(try number(UInt16.self))
             return .request(id: id, .replica(partition, try key()))
         case .requestWatch:
             let partitions = try watchedPartitions()
-            let prefix = try bytes(try count(of: 1))
+            let prefix = try bytes(try readCount(minimumBytesEach: 1))
             let values = try flag()
             return .request(
                 id: id,
@@ -52,11 +54,11 @@ extension PeerReader {
         case .replyOutcome: return .reply(id: id, .outcome(try outcome()))
         case .replyList: return .reply(id: id, try list())
         case .replyBackup: return .reply(id: id, .backup(try backupReply()))
-        case .replyApplication: return .reply(id: id, .application(try bytes(try count(of: 1))))
-        case .replyCursor: return .reply(id: id, .cursor(try bytes(try count(of: 1))))
+        case .replyApplication: return .reply(id: id, .application(try bytes(try readCount(minimumBytesEach: 1))))
+        case .replyCursor: return .reply(id: id, .cursor(try bytes(try readCount(minimumBytesEach: 1))))
         case .replyReplica: return .reply(id: id, .replica(try replicaResponse()))
         case .replyChanges: return .reply(id: id, try changes(hasTransactions: false))
-        case .replyChangesTogether: return .reply(id: id, try changes(hasTransactions: true))
+        case .replyChangesWithTransactions: return .reply(id: id, try changes(hasTransactions: true))
         default: throw .unknownTag(.message, tag.rawValue)
         }
     }
@@ -75,7 +77,7 @@ extension PeerReader {
         let reached = try watchedPartitions()
         let lost = try partitions()
         let unavailable = try partitions()
-        let count = try count(of: 9)
+        let count = try readCount(minimumBytesEach: 9)
         var changes: [ChosenChange] = []
         changes.reserveCapacity(count)
         for _ in 0..<count {
@@ -87,7 +89,7 @@ extension PeerReader {
     }
 
     private mutating func watchedPartitions() throws(PeerCodecError) -> [WatchedPartition] {
-        let count = try count(of: 3)
+        let count = try readCount(minimumBytesEach: 3)
         var partitions: [WatchedPartition] = []
         partitions.reserveCapacity(count)
         for _ in 0..<count {
@@ -98,7 +100,7 @@ extension PeerReader {
     }
 
     mutating func records() throws(PeerCodecError) -> [KeyRecord] {
-        let count = try count(of: 9)
+        let count = try readCount(minimumBytesEach: 9)
         var entries: [KeyRecord] = []
         entries.reserveCapacity(count)
         for _ in 0..<count { entries.append(KeyRecord(key: try key(), record: try record())) }
@@ -126,7 +128,7 @@ extension PeerReader {
         case .get: return .get(try key())
         case .put:
             let key = try key()
-            let value = try bytes(try count(of: 1))
+            let value = try bytes(try readCount(minimumBytesEach: 1))
             let expiresAt = try number(UInt64.self)
             return .put(key, value: value, expiresAt: expiresAt, try condition())
         case .delete: return .delete(try key(), try condition())
@@ -145,13 +147,15 @@ extension PeerReader {
 
     private mutating func transaction() throws(PeerCodecError) -> Transaction {
         var tests: [Transaction.Test] = []
-        for _ in 0..<(try count(of: 3)) { tests.append(Transaction.Test(try key(), try expectation())) }
+        for _ in 0..<(try readCount(minimumBytesEach: 3)) {
+            tests.append(Transaction.Test(try key(), try expectation()))
+        }
         return Transaction(tests: tests, then: try operations(), otherwise: try operations())
     }
 
     private mutating func operations() throws(PeerCodecError) -> [Operation] {
         var operations: [Operation] = []
-        for _ in 0..<(try count(of: 3)) { operations.append(try operation(isNested: true)) }
+        for _ in 0..<(try readCount(minimumBytesEach: 3)) { operations.append(try operation(isNested: true)) }
         return operations
     }
 
@@ -159,7 +163,7 @@ extension PeerReader {
         let raw = try number(UInt8.self)
         guard let tag = PeerExpectationTag(rawValue: raw) else { throw .unknownTag(.condition, raw) }
         switch tag {
-        case .value: return .value(try bytes(try count(of: 1)))
+        case .value: return .value(try bytes(try readCount(minimumBytesEach: 1)))
         case .version: return .version(try version())
         case .present: return .present
         case .absent: return .absent
@@ -174,7 +178,7 @@ extension PeerReader {
         case .present: return .present
         case .absent: return .absent
         case .version:
-            let count = try count(of: 2)
+            let count = try readCount(minimumBytesEach: 2)
             var versions: [Version] = []
             versions.reserveCapacity(count)
             for _ in 0..<count { versions.append(try version()) }
@@ -192,10 +196,10 @@ extension PeerReader {
         case .passed: return .passed
         case .transacted:
             guard !isNested else { throw .malformed(.message) }
-            let holds = try flag()
+            let didTestsPass = try flag()
             var outcomes: [Outcome] = []
-            for _ in 0..<(try count(of: 1)) { outcomes.append(try outcome(isNested: true)) }
-            return .transacted(holds, outcomes)
+            for _ in 0..<(try readCount(minimumBytesEach: 1)) { outcomes.append(try outcome(isNested: true)) }
+            return .transacted(didTestsPass, outcomes)
         case .written:
             let version = try version()
             let acks = try integer()
@@ -204,14 +208,14 @@ extension PeerReader {
             return .written(version, acks: acks, required: required, value: value)
         case .conditionFailed: return .conditionFailed(current: try flag() ? try version() : nil)
         case .notANumber: return .notANumber(current: try version())
-        case .refused: return .refused(try refusal())
+        case .rejected: return .rejected(try operationRejection())
         case .unknown: return .unknown(acked: try integer(), required: try integer())
         }
     }
 
-    private mutating func refusal() throws(PeerCodecError) -> Refusal {
+    private mutating func operationRejection() throws(PeerCodecError) -> OperationRejection {
         let raw = try number(UInt8.self)
-        guard let tag = PeerRefusalTag(rawValue: raw) else { throw .unknownTag(.refusal, raw) }
+        guard let tag = PeerRejectionTag(rawValue: raw) else { throw .unknownTag(.refusal, raw) }
         switch tag {
         case .notLeader: return .notLeader(leader: try flag() ? NodeID(try number(UInt32.self)) : nil)
         case .electing: return .electing

@@ -8,7 +8,7 @@ internal import KVReplication
 /// the process. A reader is valid only as long as the underlying memory is.
 struct PeerReader {
     private var cursor: UnsafeRawPointer?
-    private(set) var left: Int
+    private(set) var remainingBytes: Int
     /// The previous partition and header in the frame, to which later messages can refer.
     var context: PeerContext?
     private var lastKey = Key(unchecked: [])
@@ -20,15 +20,15 @@ struct PeerReader {
 
     init(_ bytes: UnsafeRawBufferPointer) {
         cursor = bytes.baseAddress
-        left = bytes.count
+        remainingBytes = bytes.count
     }
 
     /// Consumes and returns the next `length` bytes, for reads at fixed offsets within them.
     @inline(__always)
     mutating func take(_ length: Int) throws(PeerCodecError) -> UnsafeRawBufferPointer {
-        guard left >= length, let start = cursor else { throw .truncated }
+        guard remainingBytes >= length, let start = cursor else { throw .truncated }
         cursor = start + length
-        left -= length
+        remainingBytes -= length
         return UnsafeRawBufferPointer(start: start, count: length)
     }
 
@@ -48,9 +48,9 @@ struct PeerReader {
 
     /// Reads a count of elements that take at least `minimumSize` bytes each, and checks that the remaining bytes can
     /// hold that many.
-    mutating func count(of minimumSize: Int) throws(PeerCodecError) -> Int {
+    mutating func readCount(minimumBytesEach minimumSize: Int) throws(PeerCodecError) -> Int {
         let count = Int(try number(UInt32.self))
-        guard count <= left / minimumSize else { throw .truncated }
+        guard count <= remainingBytes / minimumSize else { throw .truncated }
         return count
     }
 
@@ -86,25 +86,25 @@ struct PeerReader {
         let length = Int(clamping: try varint())
         guard shared <= lastKey.bytes.count else { throw .malformed(.message) }
         guard length <= Key.maximumLength - shared else { throw .key(.tooLong(length)) }
-        let rest = try take(length)
+        let suffix = try take(length)
         sharedBytesLeft -= shared
         guard sharedBytesLeft >= 0 else { throw .malformed(.message) }
         if shared == 0 {
             guard length > 0 else { return nil }
-            lastKey = try PeerReader.key(rest)
+            lastKey = try PeerReader.key(suffix)
         } else {
-            lastKey = try joined(shared, rest)
+            lastKey = try makeKey(shared, suffix)
         }
         return lastKey
     }
 
     /// Builds a key from the first `shared` bytes of the previous key, followed by `rest`.
-    private func joined(_ shared: Int, _ rest: UnsafeRawBufferPointer) throws(PeerCodecError) -> Key {
+    private func makeKey(_ shared: Int, _ rest: UnsafeRawBufferPointer) throws(PeerCodecError) -> Key {
         let (length, lastKey) = (shared + rest.count, lastKey.bytes)
-        return try withUnsafeTemporaryAllocation(byteCount: length, alignment: 8) { whole throws(PeerCodecError) in
-            lastKey.withUnsafeBytes { whole.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[..<shared])) }
-            UnsafeMutableRawBufferPointer(rebasing: whole[shared...]).copyMemory(from: rest)
-            return try PeerReader.key(UnsafeRawBufferPointer(whole))
+        return try withUnsafeTemporaryAllocation(byteCount: length, alignment: 8) { keyBytes throws(PeerCodecError) in
+            lastKey.withUnsafeBytes { keyBytes.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[..<shared])) }
+            UnsafeMutableRawBufferPointer(rebasing: keyBytes[shared...]).copyMemory(from: rest)
+            return try PeerReader.key(UnsafeRawBufferPointer(keyBytes))
         }
     }
 
@@ -126,7 +126,7 @@ struct PeerReader {
 
     /// Records a new partition and header, and makes the header's ballot the reference for decoding the next version.
     @inline(__always)
-    mutating func begin(_ context: PeerContext) {
+    mutating func setContext(_ context: PeerContext) {
         self.context = context
         lastVersion = Version(ballot: context.header.ballot, sequence: 0)
     }
@@ -142,7 +142,7 @@ struct PeerReader {
         let raw = try number(UInt8.self)
         switch PeerVersionTag(rawValue: raw) {
         case .some(.none): return nil
-        case .whole: lastVersion = Version(ballot: try ballot(), sequence: try varint())
+        case .full: lastVersion = Version(ballot: try ballot(), sequence: try varint())
         case .sameBallot:
             let distance = try varint()
             lastVersion.sequence &+= distance >> 1 ^ (0 &- (distance & 1))
@@ -168,13 +168,13 @@ struct PeerReader {
     }
 
     mutating func nodes() throws(PeerCodecError) -> [NodeID] {
-        let count = try count(of: 4)
+        let count = try readCount(minimumBytesEach: 4)
         let part = try take(count * 4)
         return (0..<count).map { NodeID(part.number(at: $0 * 4, UInt32.self)) }
     }
 
     mutating func partitions() throws(PeerCodecError) -> [PartitionID] {
-        let count = try count(of: 2)
+        let count = try readCount(minimumBytesEach: 2)
         let part = try take(count * 2)
         return (0..<count).map { PartitionID(part.number(at: $0 * 2, UInt16.self)) }
     }
@@ -183,7 +183,7 @@ struct PeerReader {
         let epoch = try number(UInt64.self)
         let members = try nodes()
         let previous = try flag() ? try nodes() : nil
-        let count = try count(of: 12)
+        let count = try readCount(minimumBytesEach: 12)
         let part = try take(count * 12)
         let joined = (0..<count).map { index in
             Membership.Joined(
@@ -195,7 +195,7 @@ struct PeerReader {
 
     /// Reads a membership and its quorum sizes, one byte each: the write and read quorums of the members, then those of
     /// the previous members. A missing quorum is encoded as 0.
-    mutating func sizedMembership() throws(PeerCodecError) -> Membership {
+    mutating func membershipWithQuorums() throws(PeerCodecError) -> Membership {
         var membership = try membership()
         membership.quorum = try quorum()
         membership.previousQuorum = try quorum()
@@ -232,11 +232,11 @@ extension UnsafeRawBufferPointer {
     @inline(__always)
     var isASCIIWithoutNUL: Bool {
         var offset = 0
-        var rest: UInt64 = 0
+        var invalidBits: UInt64 = 0
         while count - offset >= 8 {
             let word = loadUnaligned(fromByteOffset: offset, as: UInt64.self)
             // A byte's high bit is set in `word` if the byte is above 127, and in the difference if it is 0.
-            rest |= (word | (word &- 0x0101_0101_0101_0101)) & 0x8080_8080_8080_8080
+            invalidBits |= (word | (word &- 0x0101_0101_0101_0101)) & 0x8080_8080_8080_8080
             offset += 8
         }
         while offset < count {
@@ -244,6 +244,6 @@ extension UnsafeRawBufferPointer {
             if byte == 0 || byte > 127 { return false }
             offset += 1
         }
-        return rest == 0 && count > 0
+        return invalidBits == 0 && count > 0
     }
 }

@@ -26,10 +26,10 @@ final class PeerResolver: @unchecked Sendable {
     private let loop: any EventLoop
     private let lookUp: LookUp
     /// Called with each name whose lookup has finished.
-    var onResponse: (String) -> Void = { _ in }
-    private var responses: [String: (response: Resolution, until: NIODeadline)] = [:]
-    private var inProgress: Set<String> = []
-    private var waiting: [String] = []
+    var onLookupFinished: (String) -> Void = { _ in }
+    private var cache: [String: (response: Resolution, until: NIODeadline)] = [:]
+    private var runningHosts: Set<String> = []
+    private var queuedHosts: [String] = []
     /// Whether the loop still accepts results. A thread that is resolving a name cannot be stopped, so its result may
     /// arrive after `close`.
     private let isOpen = Mutex(true)
@@ -40,53 +40,53 @@ final class PeerResolver: @unchecked Sendable {
     }
 
     /// Returns the cached result for the name. If there is none, starts a lookup unless one is pending, and returns
-    /// `nil`; `onResponse` is called when the lookup finishes.
-    func resolution(_ host: String) -> Resolution? {
-        if let known = responses[host] {
-            if known.until > .now() { return known.response }
-            responses[host] = nil
+    /// `nil`; `onLookupFinished` is called when the lookup finishes.
+    func cachedResultOrStartLookup(_ host: String) -> Resolution? {
+        if let cached = cache[host] {
+            if cached.until > .now() { return cached.response }
+            cache[host] = nil
         }
-        guard !inProgress.contains(host), !waiting.contains(host) else { return nil }
-        waiting.append(host)
-        startWaiting()
+        guard !runningHosts.contains(host), !queuedHosts.contains(host) else { return nil }
+        queuedHosts.append(host)
+        startQueuedLookups()
         return nil
     }
 
-    private func startWaiting() {
-        while inProgress.count < Self.maximumThreads, !waiting.isEmpty {
-            let host = waiting.removeFirst()
-            inProgress.insert(host)
+    private func startQueuedLookups() {
+        while runningHosts.count < Self.maximumThreads, !queuedHosts.isEmpty {
+            let host = queuedHosts.removeFirst()
+            runningHosts.insert(host)
             do {
                 try WorkerThread.detach("kv-resolver") { [self, lookUp] in
                     let response = lookUp(host)
                     isOpen.locked { isOpen in
-                        if isOpen { loop.execute { self.take(response, of: host) } }
+                        if isOpen { loop.execute { self.finishLookup(response, of: host) } }
                     }
                 }
             } catch {
-                loop.execute { self.take(.failed("cannot start a resolver thread"), of: host) }
+                loop.execute { self.finishLookup(.failed("cannot start a resolver thread"), of: host) }
             }
         }
     }
 
-    private func take(_ response: Resolution, of host: String) {
+    private func finishLookup(_ response: Resolution, of host: String) {
         let now = NIODeadline.now()
-        inProgress.remove(host)
-        responses = responses.filter { $0.value.until > now }
-        responses[host] = (response, now + Self.cacheLifetime)
-        startWaiting()
-        onResponse(host)
+        runningHosts.remove(host)
+        cache = cache.filter { $0.value.until > now }
+        cache[host] = (response, now + Self.cacheLifetime)
+        startQueuedLookups()
+        onLookupFinished(host)
     }
 
     /// Ignores all later results.
     func close() {
         isOpen.locked { $0 = false }
-        waiting = []
-        onResponse = { _ in }
+        queuedHosts = []
+        onLookupFinished = { _ in }
     }
 
     /// Parses an IP address, which needs no lookup. The port is 0.
-    static func literal(_ host: String) -> SocketAddress? {
+    static func parseIPAddress(_ host: String) -> SocketAddress? {
         // This throws for a host name, which is not an error here.
         try? SocketAddress(ipAddress: host, port: 0)
     }

@@ -3,7 +3,7 @@ internal import KVProtocols
 internal import KVReplication
 
 /// The layout of messages between partition state machines: tag u8, partition u16, epoch u64, ballot (u64, u32), purge
-/// epoch u64, then the fields of the case. With `PeerTag.isRepeated` in the tag, the fields from partition to purge
+/// epoch u64, then the fields of the case. With `PeerTag.sameHeaderFlag` in the tag, the fields from partition to purge
 /// epoch are omitted, and equal those of the previous state machine message in the frame. Counts are u32; an optional
 /// is a flag byte, followed by its content if there is any.
 ///
@@ -29,151 +29,151 @@ extension PeerSink {
     }
 
     @inline(__always)
-    private mutating func start(_ tag: PeerTag, _ partition: PartitionID, _ header: Header) {
-        start(tag, PeerContext(partition: partition, header: header))
+    private mutating func putHeader(_ tag: PeerTag, _ partition: PartitionID, _ header: Header) {
+        putHeader(tag, PeerContext(partition: partition, header: header))
     }
 
     mutating func put(_ partition: PartitionID, _ header: Header, _ message: Message) {
         switch message {
         case .accept(let key, let record):
-            start(.accept, partition, header)
+            putHeader(.accept, partition, header)
             put(key)
             put(record)
         case .accepted(let sequence):
-            start(.accepted, partition, header)
+            putHeader(.accepted, partition, header)
             put(sequence)
         case .apply(let sequences, let mayWait):
-            start(.apply, partition, header)
+            putHeader(.apply, partition, header)
             put(sequences.lowerBound)
             put(sequences.upperBound)
             put(mayWait)
         case .applied(let sequences):
-            start(.applied, partition, header)
+            putHeader(.applied, partition, header)
             put(sequences.lowerBound)
             put(sequences.upperBound)
         case .confirm(let round):
-            start(.confirm, partition, header)
+            putHeader(.confirm, partition, header)
             put(round)
         case .confirmed(let round):
-            start(.confirmed, partition, header)
+            putHeader(.confirmed, partition, header)
             put(round)
         case .verify(let round, let claim):
-            start(.verify, partition, header)
+            putHeader(.verify, partition, header)
             put(round)
             put(count: claim.keys.count)
             for key in claim.keys { put(key) }
             put(claim.buckets)
             put(claim.versions)
         case .verified(let round):
-            start(.verified, partition, header)
+            putHeader(.verified, partition, header)
             put(round)
         case .copy(let key, let record):
-            start(.copy, partition, header)
+            putHeader(.copy, partition, header)
             put(key)
             put(record)
         case .copied(let key, let version):
-            start(.copied, partition, header)
+            putHeader(.copied, partition, header)
             put(key)
             put(version)
         case .copyAll(let round, let records):
-            start(.copyAll, partition, header)
+            putHeader(.copyAll, partition, header)
             put(round)
             put(records)
         case .copiedAll(let round):
-            start(.copiedAll, partition, header)
+            putHeader(.copiedAll, partition, header)
             put(round)
         case .query(let round, let key):
-            start(.query, partition, header)
+            putHeader(.query, partition, header)
             put(round)
             put(key)
         case .known(let round, let key, let record):
-            start(.known, partition, header)
+            putHeader(.known, partition, header)
             put(round)
             put(key)
             put(record != nil)
             if let record { put(record) }
-        default: putRare(partition, header, message)
+        default: putInfrequent(partition, header, message)
         }
     }
 
-    private mutating func putRare(_ partition: PartitionID, _ header: Header, _ message: Message) {
+    private mutating func putInfrequent(_ partition: PartitionID, _ header: Header, _ message: Message) {
         switch message {
         case .accept, .accepted, .confirm, .confirmed, .verify, .verified, .copy, .copied, .copyAll, .copiedAll, .query,
             .known, .apply, .applied:
             break
         case .preVote(let membership, let isForced):
-            start(membership.isSized ? .preVoteSized : .preVote, partition, header)
+            putHeader(membership.isSized ? .preVoteWithQuorums : .preVote, partition, header)
             put(isForced)
             put(membership)
-        case .preVoteGranted: start(.preVoteGranted, partition, header)
+        case .preVoteGranted: putHeader(.preVoteGranted, partition, header)
         case .prepare(let membership, let isForced):
-            start(membership.isSized ? .prepareSized : .prepare, partition, header)
+            putHeader(membership.isSized ? .prepareWithQuorums : .prepare, partition, header)
             put(isForced)
             put(membership)
         case .promised(let digest, .absent):
-            start(.promised, partition, header)
+            putHeader(.promised, partition, header)
             put(digest)
         case .promised(let digest, let register):
-            start(.promisedRegister, partition, header)
+            putHeader(.promisedRegister, partition, header)
             put(digest)
             put(register.value != nil)
             if let register = register.value { put(register) }
         case .register(let register):
-            start(.register, partition, header)
+            putHeader(.register, partition, header)
             put(register)
         case .digest(let round):
-            start(.digest, partition, header)
+            putHeader(.digest, partition, header)
             put(round)
         case .digested(let round, let digest):
-            start(.digested, partition, header)
+            putHeader(.digested, partition, header)
             put(round)
             put(digest)
         case .walk(let round, let buckets, let after):
-            start(.walk, partition, header)
+            putHeader(.walk, partition, header)
             put(round)
             put(buckets)
             put(after)
         case .walked(let round, let page):
-            start(.walked, partition, header)
+            putHeader(.walked, partition, header)
             put(round)
             put(page)
         case .recentVersions(let round, let buckets, let asPromised, let keys):
-            start(.recentVersions, partition, header)
+            putHeader(.recentVersions, partition, header)
             put(round)
             put(buckets)
             put(asPromised)
             put(count: keys.count)
             for key in keys { put(key) }
         case .recentVersionsFound(let round, let versions):
-            start(.recentVersionsFound, partition, header)
+            putHeader(.recentVersionsFound, partition, header)
             put(round)
             put(versions != nil)
             if let versions { put(versions) }
         case .tombstone(let key, let version):
-            start(.tombstone, partition, header)
+            putHeader(.tombstone, partition, header)
             put(key)
             put(version)
         case .tombstoneHeld(let key, let version, let holds):
-            start(.tombstoneHeld, partition, header)
+            putHeader(.tombstoneHeld, partition, header)
             put(key)
             put(version)
             put(holds)
         case .purge(let key, let version):
-            start(.purge, partition, header)
+            putHeader(.purge, partition, header)
             put(key)
             put(version)
         case .predecessor(let followed, let history):
-            start(.predecessor, partition, header)
+            putHeader(.predecessor, partition, header)
             put(followed)
             put(history: history)
-        case .wishToLead: start(.wishToLead, partition, header)
-        case .handOver: start(.handOver, partition, header)
-        case .resigned: start(.resigned, partition, header)
+        case .wishToLead: putHeader(.wishToLead, partition, header)
+        case .handOver: putHeader(.handOver, partition, header)
+        case .resigned: putHeader(.resigned, partition, header)
         case .install(let membership):
-            start(membership.isSized ? .installSized : .install, partition, header)
+            putHeader(membership.isSized ? .installWithQuorums : .install, partition, header)
             put(membership)
         case .rejected(let rejection):
-            start(.rejected, partition, header)
+            putHeader(.rejected, partition, header)
             put(rejection)
         }
     }

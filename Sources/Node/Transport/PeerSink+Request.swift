@@ -102,7 +102,7 @@ extension PeerSink {
             put(response)
         case .changes(let entries, let reached, let lost, let unavailable):
             let hasTransactions = entries.contains { $0.transaction != nil }
-            put((hasTransactions ? PeerTag.replyChangesTogether : .replyChanges).rawValue)
+            put((hasTransactions ? PeerTag.replyChangesWithTransactions : .replyChanges).rawValue)
             put(id)
             put(reached)
             put(lost)
@@ -236,9 +236,9 @@ extension PeerSink {
         case .notANumber(let current):
             put(PeerOutcomeTag.notANumber.rawValue)
             put(current)
-        case .refused(let refusal):
-            put(PeerOutcomeTag.refused.rawValue)
-            put(refusal)
+        case .rejected(let rejection):
+            put(PeerOutcomeTag.rejected.rawValue)
+            put(rejection)
         case .unknown(let acked, let required):
             put(PeerOutcomeTag.unknown.rawValue)
             put(Int64(acked))
@@ -246,22 +246,22 @@ extension PeerSink {
         }
     }
 
-    private mutating func put(_ refusal: Refusal) {
-        switch refusal {
+    private mutating func put(_ rejection: OperationRejection) {
+        switch rejection {
         case .notLeader(let leader):
-            put(PeerRefusalTag.notLeader.rawValue)
+            put(PeerRejectionTag.notLeader.rawValue)
             put(leader != nil)
             if let leader { put(leader.rawValue) }
-        case .electing: put(PeerRefusalTag.electing.rawValue)
+        case .electing: put(PeerRejectionTag.electing.rawValue)
         case .noQuorum(let reachable, let required):
-            put(PeerRefusalTag.noQuorum.rawValue)
+            put(PeerRejectionTag.noQuorum.rawValue)
             put(Int64(reachable))
             put(Int64(required))
-        case .overloaded: put(PeerRefusalTag.overloaded.rawValue)
-        case .timeout: put(PeerRefusalTag.timeout.rawValue)
-        case .failed: put(PeerRefusalTag.failed.rawValue)
-        case .full: put(PeerRefusalTag.full.rawValue)
-        case .tooLarge: put(PeerRefusalTag.tooLarge.rawValue)
+        case .overloaded: put(PeerRejectionTag.overloaded.rawValue)
+        case .timeout: put(PeerRejectionTag.timeout.rawValue)
+        case .failed: put(PeerRejectionTag.failed.rawValue)
+        case .full: put(PeerRejectionTag.full.rawValue)
+        case .tooLarge: put(PeerRejectionTag.tooLarge.rawValue)
         }
     }
 }

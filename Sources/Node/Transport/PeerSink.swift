@@ -6,7 +6,7 @@ internal import KVReplication
 /// costs a call per field.
 protocol PeerSink {
     /// Writes the beginning of a replication message: its tag, partition and header.
-    mutating func start(_ tag: PeerTag, _ context: PeerContext)
+    mutating func putHeader(_ tag: PeerTag, _ context: PeerContext)
     mutating func put<Number: FixedWidthInteger>(_ number: Number)
     mutating func put(_ bytes: [UInt8])
     mutating func put(_ key: Key)
@@ -29,7 +29,7 @@ struct PeerSizer: PeerSink {
     private(set) var count = 0
 
     @inline(__always)
-    mutating func start(_ tag: PeerTag, _ context: PeerContext) { count += 1 + PeerContext.length }
+    mutating func putHeader(_ tag: PeerTag, _ context: PeerContext) { count += 1 + PeerContext.length }
 
     @inline(__always)
     mutating func put<Number: FixedWidthInteger>(_ number: Number) { count += MemoryLayout<Number>.size }
@@ -58,26 +58,26 @@ struct PeerWriter: PeerSink {
     private let bytes: UnsafeMutableRawBufferPointer
     private(set) var count = 0
     private var context: PeerContext?
-    private var key = Key(unchecked: [])
-    private var version = Version.zero
+    private var lastKey = Key(unchecked: [])
+    private var lastVersion = Version.zero
 
     init(_ bytes: UnsafeMutableRawBufferPointer) { self.bytes = bytes }
 
     @inline(__always)
-    mutating func start(_ tag: PeerTag, _ context: PeerContext) {
-        guard self.context != context else { return put(tag.rawValue | PeerTag.isRepeated) }
+    mutating func putHeader(_ tag: PeerTag, _ context: PeerContext) {
+        guard self.context != context else { return put(tag.rawValue | PeerTag.sameHeaderFlag) }
         self.context = context
         put(tag.rawValue)
         put(context.partition.rawValue)
         put(context.header.epoch)
         put(context.header.ballot)
         put(context.header.purgeEpoch)
-        version = Version(ballot: context.header.ballot, sequence: 0)
+        lastVersion = Version(ballot: context.header.ballot, sequence: 0)
     }
 
     @inline(__always)
     mutating func put<Number: FixedWidthInteger>(_ number: Number) {
-        let buffer = take(MemoryLayout<Number>.size)
+        let buffer = reserve(MemoryLayout<Number>.size)
         buffer.storeBytes(of: number.littleEndian, as: Number.self)
     }
 
@@ -88,34 +88,34 @@ struct PeerWriter: PeerSink {
 
     @inline(__always)
     private mutating func put(_ source: UnsafeRawBufferPointer) {
-        UnsafeMutableRawBufferPointer(start: take(source.count), count: source.count).copyMemory(from: source)
+        UnsafeMutableRawBufferPointer(start: reserve(source.count), count: source.count).copyMemory(from: source)
     }
 
     @inline(__always)
     mutating func put(_ key: Key) {
         key.bytes.withUnsafeBytes { bytes in
-            let shared = self.key.bytes.withUnsafeBytes { bytes.commonPrefixLength(with: $0) }
+            let shared = self.lastKey.bytes.withUnsafeBytes { bytes.commonPrefixLength(with: $0) }
             put(varint: UInt64(shared))
             put(varint: UInt64(bytes.count - shared))
             put(UnsafeRawBufferPointer(rebasing: bytes[shared...]))
         }
         // An empty key encodes the absence of a key.
-        if !key.bytes.isEmpty { self.key = key }
+        if !key.bytes.isEmpty { self.lastKey = key }
     }
 
     @inline(__always)
     mutating func put(_ version: Version?) {
         guard let version else { return put(PeerVersionTag.none.rawValue) }
-        if version.ballot == self.version.ballot {
+        if version.ballot == self.lastVersion.ballot {
             put(PeerVersionTag.sameBallot.rawValue)
-            let distance = Int64(bitPattern: version.sequence &- self.version.sequence)
+            let distance = Int64(bitPattern: version.sequence &- self.lastVersion.sequence)
             put(varint: UInt64(bitPattern: distance << 1 ^ distance >> 63))
         } else {
-            put(PeerVersionTag.whole.rawValue)
+            put(PeerVersionTag.full.rawValue)
             put(version.ballot)
             put(varint: version.sequence)
         }
-        self.version = version
+        self.lastVersion = version
     }
 
     @inline(__always)
@@ -140,7 +140,7 @@ struct PeerWriter: PeerSink {
     }
 
     @inline(__always)
-    private mutating func take(_ length: Int) -> UnsafeMutableRawPointer {
+    private mutating func reserve(_ length: Int) -> UnsafeMutableRawPointer {
         guard let base = bytes.baseAddress, bytes.count - count >= length else {
             preconditionFailure("a peer message exceeds its computed size")
         }

@@ -30,9 +30,9 @@ enum PeerTag: UInt8 {
     case copyAll = 27
     case copiedAll = 28
     // Since cluster level 6: these messages include the quorum sizes of the membership.
-    case preVoteSized = 29
-    case prepareSized = 30
-    case installSized = 31
+    case preVoteWithQuorums = 29
+    case prepareWithQuorums = 30
+    case installWithQuorums = 31
     // Since cluster level 7: these messages carry a transaction record.
     case promisedRegister = 32
     case register = 33
@@ -55,7 +55,7 @@ enum PeerTag: UInt8 {
     // Since cluster level 6.
     case requestDetour = 72
     // Since cluster level 7: each change is followed by its transaction.
-    case replyChangesTogether = 73
+    case replyChangesWithTransactions = 73
     // Since cluster level 8.
     case requestBackup = 74
     case replyBackup = 75
@@ -70,14 +70,14 @@ enum PeerTag: UInt8 {
     case journalReached = 88
 
     /// A flag in the tag of a message whose partition and header equal those of the previous message in the frame.
-    static let isRepeated: UInt8 = 0x80
+    static let sameHeaderFlag: UInt8 = 0x80
 }
 
 /// How a version is encoded.
 enum PeerVersionTag: UInt8 {
     case none = 0
     /// The ballot and the sequence follow in full.
-    case whole = 1
+    case full = 1
     /// Only the difference from the previous version's sequence follows. The ballot is unchanged.
     case sameBallot = 2
 }
@@ -117,7 +117,7 @@ enum PeerOutcomeTag: UInt8 {
     case written = 4
     case conditionFailed = 5
     case notANumber = 6
-    case refused = 7
+    case rejected = 7
     case unknown = 8
     // Since cluster level 7.
     case transacted = 9
@@ -130,7 +130,7 @@ enum PeerExpectationTag: UInt8 {
     case absent = 4
 }
 
-enum PeerRefusalTag: UInt8 {
+enum PeerRejectionTag: UInt8 {
     case notLeader = 1
     case electing = 2
     case noQuorum = 3

@@ -7,9 +7,9 @@ package import KVRedisCommands
 package final class LuaEngine: ScriptEngine {
     package struct Limits: Sendable {
         /// The limit on elapsed time, which the scripts of one transaction share.
-        package var milliseconds: UInt64 = 5_000
+        package var timeoutMilliseconds: UInt64 = 5_000
         /// A lower time limit for clients with read-only tokens, because their scripts delay the database's writes.
-        package var readOnlyMilliseconds: UInt64 = 1_000
+        package var readOnlyTimeoutMilliseconds: UInt64 = 1_000
         /// The memory limit of one script, including its arguments and its reply.
         package var memoryBytes = 64 << 20
         /// The interpreter's memory use above which it is replaced with a new interpreter. Scripts are then compiled
@@ -22,10 +22,12 @@ package final class LuaEngine: ScriptEngine {
     private let limits: Limits
     private let host = LuaHost()
     private var sandbox: OpaquePointer?
-    private var compiled: [Bytes: (script: Script, function: Int32)] = [:]
+    private var compiledScripts: [Bytes: (script: Script, function: Int32)] = [:]
+    /// The total size of the source text of the compiled scripts.
     private var sourceBytes = 0
     /// The command or transaction to which `deadline` applies.
     private weak var timedContext: CommandContext?
+    /// When the running script is stopped, in nanoseconds on the clock of `kv_lua_now`.
     private var deadline: UInt64 = 0
     private var grantedMilliseconds: UInt64 = 0
 
@@ -34,7 +36,7 @@ package final class LuaEngine: ScriptEngine {
 
     deinit { close() }
 
-    package func cached(_ digest: Bytes) -> Script? { compiled[digest]?.script }
+    package func cachedScript(_ digest: Bytes) -> Script? { compiledScripts[digest]?.script }
 
     package func compile(_ script: Script, in context: CommandContext) throws {
         _ = try function(for: script, in: context)
@@ -56,7 +58,7 @@ package final class LuaEngine: ScriptEngine {
     }
 
     private func function(for script: Script, in context: CommandContext) throws -> (OpaquePointer, Int32) {
-        if let sandbox, let known = compiled[script.digest] { return (sandbox, known.function) }
+        if let sandbox, let cachedScript = compiledScripts[script.digest] { return (sandbox, cachedScript.function) }
         if let sandbox, kv_lua_memory(sandbox) + sourceBytes > limits.cacheBytes { close() }
         guard let sandbox = sandbox ?? kv_lua_open(host.callbacks) else {
             throw CommandAbort(CommandError(code: "OOM", "the node has no memory to run scripts; nothing was changed"))
@@ -69,7 +71,7 @@ package final class LuaEngine: ScriptEngine {
         if let message = try finish(outcome).first {
             throw CommandError("Error compiling script (new function): \(message.argument.text)")
         }
-        compiled[script.digest] = (script, function)
+        compiledScripts[script.digest] = (script, function)
         sourceBytes += script.body.endIndex
         return (sandbox, function)
     }
@@ -77,8 +79,9 @@ package final class LuaEngine: ScriptEngine {
     private func budget(for context: CommandContext) -> KVLuaBudget {
         if timedContext !== context {
             timedContext = context
-            let isReadOnlyToken: Bool = context.environment.cursors.servesReadOnlyToken
-            grantedMilliseconds = min(limits.milliseconds, isReadOnlyToken ? limits.readOnlyMilliseconds : .max)
+            let isReadOnlyToken: Bool = context.environment.cursors.isServingReadOnlyToken
+            grantedMilliseconds = min(
+                limits.timeoutMilliseconds, isReadOnlyToken ? limits.readOnlyTimeoutMilliseconds : .max)
             deadline = kv_lua_now() + grantedMilliseconds * 1_000_000
         }
         return KVLuaBudget(deadline: deadline, memory: limits.memoryBytes)
@@ -90,15 +93,16 @@ package final class LuaEngine: ScriptEngine {
         if outcome == .finished || outcome == .failed { return values }
         close()
         if let failure { throw failure }
-        let excess =
+        let exceededLimit =
             outcome == .outOfTime
             ? "ran for more than \(grantedMilliseconds) ms" : "used more than \(limits.memoryBytes) bytes of memory"
-        throw CommandAbort(CommandError(code: "BUSY", "the script \(excess) and was stopped; nothing was changed"))
+        throw CommandAbort(
+            CommandError(code: "BUSY", "the script \(exceededLimit) and was stopped; nothing was changed"))
     }
 
     private func close() {
         if let sandbox { kv_lua_close(sandbox) }
-        (sandbox, compiled, sourceBytes) = (nil, [:], 0)
+        (sandbox, compiledScripts, sourceBytes) = (nil, [:], 0)
     }
 }
 #endif

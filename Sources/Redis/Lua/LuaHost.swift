@@ -5,18 +5,19 @@ import KVRedisCommands
 /// The Swift side of the Lua sandbox's C interface. It exchanges values with a script, and serves the script's
 /// requests.
 final class LuaHost {
-    private static let retainedBytes = 4 << 10
+    /// The size to which the buffer shrinks after a script has run.
+    private static let retainedBufferBytes = 4 << 10
 
     private var run: ScriptRun?
     /// The error that stopped the script.
     private var failure: (any Error)?
     /// Values from the script.
-    private var received: [Reply] = []
+    private var valuesFromScript: [Reply] = []
     /// Values for the script, as a stack: the last element is passed next.
-    private var pending: [Reply] = []
+    private var valuesForScript: [Reply] = []
     private var version = ProtocolVersion.resp2
     /// Holds the string that the sandbox is reading, because an array has no stable address.
-    private var buffer = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: retainedBytes)
+    private var buffer = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: retainedBufferBytes)
 
     deinit { buffer.deallocate() }
 
@@ -24,39 +25,39 @@ final class LuaHost {
     var callbacks: KVLuaHost {
         KVLuaHost(
             context: Unmanaged.passUnretained(self).toOpaque(),
-            put: { LuaHost.at($0)?.put($1) },
-            take: { LuaHost.at($0)?.take() ?? KVLuaValue() },
-            request: { LuaHost.at($0)?.serve($1) ?? false })
+            put: { LuaHost.fromContext($0)?.receiveValue($1) },
+            take: { LuaHost.fromContext($0)?.takeNextValue() ?? KVLuaValue() },
+            request: { LuaHost.fromContext($0)?.serve($1) ?? false })
     }
 
-    private static func at(_ address: UnsafeMutableRawPointer?) -> LuaHost? {
+    private static func fromContext(_ address: UnsafeMutableRawPointer?) -> LuaHost? {
         address.map { Unmanaged.fromOpaque($0).takeUnretainedValue() }
     }
 
     func begin(_ run: ScriptRun) {
         self.run = run
-        pending.append(.array(run.arguments.map(Reply.bulk)))
-        pending.append(.array(run.keys.map(Reply.bulk)))
+        valuesForScript.append(.array(run.arguments.map(Reply.bulk)))
+        valuesForScript.append(.array(run.keys.map(Reply.bulk)))
     }
 
     func end() -> (values: [Reply], failure: (any Error)?) {
-        defer { (run, failure, received) = (nil, nil, []) }
-        pending.removeAll(keepingCapacity: pending.capacity <= 256)
-        if buffer.count > Self.retainedBytes { resizeBuffer(to: Self.retainedBytes) }
-        return (received, failure)
+        defer { (run, failure, valuesFromScript) = (nil, nil, []) }
+        valuesForScript.removeAll(keepingCapacity: valuesForScript.capacity <= 256)
+        if buffer.count > Self.retainedBufferBytes { resizeBuffer(to: Self.retainedBufferBytes) }
+        return (valuesFromScript, failure)
     }
 
     private func serve(_ request: KVLuaRequest) -> Bool {
         guard let run else { return false }
-        let arguments = received.map(\.argument)
-        received.removeAll(keepingCapacity: true)
-        pending.removeAll(keepingCapacity: true)
+        let arguments = valuesFromScript.map(\.argument)
+        valuesFromScript.removeAll(keepingCapacity: true)
+        valuesForScript.removeAll(keepingCapacity: true)
         version = request == .callRESP2 ? .resp2 : .resp3
         do {
             switch request {
-            case .callRESP2, .callRESP3: pending.append(try run.call(arguments, version: version))
-            case .checkPermission: pending.append(run.checkPermission(arguments))
-            case .digest: pending.append(.bulk(SHA1.hexadecimal(arguments.first ?? [])))
+            case .callRESP2, .callRESP3: valuesForScript.append(try run.call(arguments, version: version))
+            case .checkPermission: valuesForScript.append(run.checkPermission(arguments))
+            case .digest: valuesForScript.append(.bulk(SHA1.hexDigest(arguments.first ?? [])))
             }
             return true
         } catch {
@@ -67,7 +68,7 @@ final class LuaHost {
 
     // MARK: From the script
 
-    private func put(_ value: KVLuaValue) {
+    private func receiveValue(_ value: KVLuaValue) {
         var bytes: Bytes { Bytes(UnsafeBufferPointer(start: value.bytes, count: value.count)) }
         let reply: Reply =
             switch value.kind {
@@ -85,12 +86,12 @@ final class LuaHost {
             case .map: .map(removeLast(value.count))
             case .set: .set(removeLast(value.count))
             }
-        received.append(reply)
+        valuesFromScript.append(reply)
     }
 
     private func removeLast(_ count: Int) -> [Reply] {
-        defer { received.removeLast(count) }
-        return Array(received.suffix(count))
+        defer { valuesFromScript.removeLast(count) }
+        return Array(valuesFromScript.suffix(count))
     }
 
     private func verbatim(_ parts: [Reply]) -> Reply {
@@ -100,9 +101,9 @@ final class LuaHost {
     // MARK: To the script
 
     /// Converts the next value as a client with the script's protocol version would receive it.
-    private func take() -> KVLuaValue {
+    private func takeNextValue() -> KVLuaValue {
         let isRESP3 = version == .resp3
-        switch pending.popLast() ?? .null {
+        switch valuesForScript.popLast() ?? .null {
         case .null, .nullArray: return number(isRESP3 ? .null : .boolean, 0)
         case .integer(let integer): return number(.integer, Double(integer))
         case .boolean(let flag): return number(isRESP3 ? .boolean : .integer, flag ? 1 : 0)
@@ -134,7 +135,7 @@ final class LuaHost {
     }
 
     private func aggregate(_ kind: KVLuaKind, _ items: [Reply]) -> KVLuaValue {
-        pending.append(contentsOf: items.reversed())
+        valuesForScript.append(contentsOf: items.reversed())
         return KVLuaValue(kind: kind, number: 0, bytes: nil, count: items.count)
     }
 

@@ -14,9 +14,9 @@ struct AdvertisedMaster {
 
     /// How many milliseconds to wait before choosing a master that is not on the leader's node. This gives a new leader
     /// time to receive polls from all listeners.
-    private static let settlingMilliseconds: UInt64 = 1_000
+    private static let fallbackDelayMilliseconds: UInt64 = 1_000
 
-    private let own: String
+    private let ownAddress: String
     private var agreedAddress: String?
     /// Whether the last poll has confirmed `agreedAddress`.
     private var isConfirmed: Bool = false
@@ -25,14 +25,14 @@ struct AdvertisedMaster {
     /// The time since which the leader has reported no listener on its own node.
     private var noLeaderListenerSince: UInt64?
 
-    init(own: String) { self.own = own }
+    init(ownAddress: String) { self.ownAddress = ownAddress }
 
     /// Returns the master's address for a reply to a client. Any listener can serve requests, so during an election
     /// this listener returns its own address rather than the address of a listener that may be down.
-    mutating func name() -> String {
+    mutating func advertise() -> String {
         if isConfirmed, let agreedAddress { return agreedAddress }
         hasAdvertisedItself = true
-        return own
+        return ownAddress
     }
 
     /// Updates the master from a poll, and returns the switch to announce, if any.
@@ -42,18 +42,18 @@ struct AdvertisedMaster {
             isConfirmed = listeners.contains { $0.address == agreedAddress }
             return nil
         }
-        let named: [String?] = [agreedAddress, hasAdvertisedItself ? own : nil]
+        let advertisedAddresses: [String?] = [agreedAddress, hasAdvertisedItself ? ownAddress : nil]
         (agreedAddress, isConfirmed, hasAdvertisedItself) = (new, true, false)
-        return named.compactMap { $0 }.first { $0 != new }.map { Switch(old: $0, new: new) }
+        return advertisedAddresses.compactMap { $0 }.first { $0 != new }.map { Switch(old: $0, new: new) }
     }
 
     /// Chooses the master. The listener on the leader's node is preferred, because it saves a round trip. If there is
     /// no such listener, all listeners choose the lowest address.
     private mutating func choose(from listeners: [ListenerAddress], now: UInt64) -> String? {
-        let atLeader: String? = listeners.filter(\.isAtLeader).map(\.address).min()
-        noLeaderListenerSince = listeners.isEmpty || atLeader != nil ? nil : noLeaderListenerSince ?? now
-        guard let noLeaderListenerSince, now >= noLeaderListenerSince + Self.settlingMilliseconds else {
-            return atLeader
+        let leaderNodeAddress: String? = listeners.filter(\.isOnLeaderNode).map(\.address).min()
+        noLeaderListenerSince = listeners.isEmpty || leaderNodeAddress != nil ? nil : noLeaderListenerSince ?? now
+        guard let noLeaderListenerSince, now >= noLeaderListenerSince + Self.fallbackDelayMilliseconds else {
+            return leaderNodeAddress
         }
         return listeners.map(\.address).min()
     }

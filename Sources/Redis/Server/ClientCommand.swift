@@ -10,7 +10,7 @@ struct ClientLabels {
 
     /// Validates and returns a label. Only printable ASCII without spaces is allowed, because CLIENT LIST separates
     /// fields by spaces and clients by lines. Returns `nil` for an empty label, which removes the previous label.
-    static func checked(_ label: Bytes, _ subject: String) throws -> Bytes? {
+    static func validated(_ label: Bytes, _ subject: String) throws -> Bytes? {
         guard label.allSatisfy({ (0x21...0x7E).contains($0) }) else {
             throw CommandError("\(subject) cannot contain spaces, newlines or special characters.")
         }
@@ -27,11 +27,11 @@ enum ClientCommand {
         switch (arguments[1].keyword, arguments.count) {
         case ("id", 2): return .count(session.id)
         case ("getname", 2): return .optional(session.labels.name)
-        case ("setname", 3): session.labels.name = try ClientLabels.checked(arguments[2], "Client names")
+        case ("setname", 3): session.labels.name = try ClientLabels.validated(arguments[2], "Client names")
         case ("setinfo", 4):
             switch arguments[2].keyword {
-            case "lib-name": session.labels.library = try ClientLabels.checked(arguments[3], "lib-name")
-            case "lib-ver": session.labels.libraryVersion = try ClientLabels.checked(arguments[3], "lib-ver")
+            case "lib-name": session.labels.library = try ClientLabels.validated(arguments[3], "lib-name")
+            case "lib-ver": session.labels.libraryVersion = try ClientLabels.validated(arguments[3], "lib-ver")
             default: throw CommandError("Unrecognized option '\(arguments[2].excerpt)'")
             }
         case ("info", 2): return list(ClientFilter().select(ids: [session.id], at: listener, for: session), listener)
@@ -63,14 +63,14 @@ enum ClientCommand {
     }
 
     private static func kill(_ options: ArraySlice<Bytes>, _ session: Session, _ listener: Listener) throws -> Reply {
-        let isOldForm: Bool = options.count == 1
-        var filter: ClientFilter = isOldForm ? ClientFilter() : try ClientFilter(killing: options)
-        if isOldForm { filter.address = options.first?.excerpt }
+        let isAddressOnlySyntax: Bool = options.count == 1
+        var filter: ClientFilter = isAddressOnlySyntax ? ClientFilter() : try ClientFilter(killing: options)
+        if isAddressOnlySyntax { filter.address = options.first?.excerpt }
         let clients: [ClientFilter.Client] = filter.select(at: listener, for: session)
         for client in clients {
             if client.session === session { session.hasQuit = true } else { client.connection.close() }
         }
-        guard isOldForm else { return .count(clients.count) }
+        guard isAddressOnlySyntax else { return .count(clients.count) }
         guard !clients.isEmpty else { throw CommandError("No such client") }
         return .ok
     }
@@ -81,10 +81,10 @@ enum ClientCommand {
         case (nil, _): break
         case ("type", 2): try filter.require(type: options[options.startIndex + 1])
         case ("id", 2...):
-            let named: [Int] = try options.dropFirst().map {
+            let requestedIDs: [Int] = try options.dropFirst().map {
                 Int(try $0.integer(or: CommandError("Invalid client ID")))
             }
-            ids = Set(named.lazy.filter { listener.connections[$0] != nil })
+            ids = Set(requestedIDs.lazy.filter { listener.connections[$0] != nil })
         default: throw CommandError.syntax
         }
         return list(filter.select(ids: ids, at: listener, for: session), listener)
@@ -96,14 +96,15 @@ enum ClientCommand {
     private static func list(_ clients: [ClientFilter.Client], _ listener: Listener) -> Reply {
         let now: UInt64 = listener.now
         let lines = clients.map { connection, session -> String in
-            let (labels, patterns, buffers) = (session.labels, session.topics.patternCount, connection.buffers)
+            let (labels, patterns, buffers) = (session.labels, session.subscriptions.patternCount, connection.buffers)
             let flags =
-                connection.isBlocked ? "b" : session.topics.count > 0 ? "P" : session.transaction.isOpen ? "x" : "N"
+                connection.isBlocked
+                ? "b" : session.subscriptions.count > 0 ? "P" : session.transaction.isOpen ? "x" : "N"
             return """
                 id=\(session.id) addr=\(connection.address) laddr=\(connection.localAddress) fd=-1 \
                 name=\(labels.name?.text ?? "") age=\((now - session.createdAt) / 1_000) \
-                idle=\((now - max(connection.inputAt, session.createdAt)) / 1_000) flags=\(flags) \
-                db=\(session.database) sub=\(session.topics.count - patterns) psub=\(patterns) ssub=0 \
+                idle=\((now - max(connection.lastInputAt, session.createdAt)) / 1_000) flags=\(flags) \
+                db=\(session.database) sub=\(session.subscriptions.count - patterns) psub=\(patterns) ssub=0 \
                 multi=\(session.transaction.isOpen ? session.transaction.queuedCount : -1) \
                 qbuf=\(buffers.input) qbuf-free=\(buffers.spareInput) argv-mem=\(buffers.commands) \
                 multi-mem=\(session.transaction.bytes) rbs=0 rbp=0 obl=0 oll=\(buffers.outputPieces) \

@@ -56,6 +56,6 @@ struct ClientFilter {
         if let address, address != connection.address { return false }
         if let localAddress, localAddress != connection.localAddress { return false }
         if let user, user != session.user { return false }
-        return type == nil || type == (session.topics.count > 0 ? "pubsub" : "normal")
+        return type == nil || type == (session.subscriptions.count > 0 ? "pubsub" : "normal")
     }
 }

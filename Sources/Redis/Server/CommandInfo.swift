@@ -4,17 +4,17 @@ import KVRedisCommands
 enum CommandInfo {
     static func run(_ arguments: [Bytes]) throws -> Reply {
         let all = CommandTable.groups.flatMap(\.commands)
-        let named = arguments.dropFirst(2).prefix(all.count).map(CommandTable.command)
+        let requestedCommands = arguments.dropFirst(2).prefix(all.count).map(CommandTable.command)
         switch (arguments.count > 1 ? arguments[1].keyword : "info", arguments.count) {
         case ("info", ...2): return .array(all.map(describe))
-        case ("info", _): return .array(named.map { $0.map(describe) ?? .null })
+        case ("info", _): return .array(requestedCommands.map { $0.map(describe) ?? .null })
         case ("count", 2): return .count(all.count)
         case ("list", 2): return .array(all.map { .text($0.name) })
         case ("docs", _):
-            let wanted = Set(named.compactMap { $0?.name })
+            let requestedNames = Set(requestedCommands.compactMap { $0?.name })
             return .map(
                 CommandTable.groups.flatMap { group in
-                    group.commands.filter { arguments.count == 2 || wanted.contains($0.name) }
+                    group.commands.filter { arguments.count == 2 || requestedNames.contains($0.name) }
                         .flatMap { [Reply.text($0.name), .map([.text("group"), .text(group.name)])] }
                 })
         case ("getkeys", 3...):

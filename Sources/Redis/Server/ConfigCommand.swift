@@ -7,46 +7,49 @@ import KVRedisExecutor
 enum ConfigCommand {
     static func step(_ arguments: [Bytes], _ session: Session, _ listener: Listener) throws -> Request.Step {
         // Older leaders do not support `notify-keyspace-events`, which is then always empty.
-        let forwardsToLeader: Bool = listener.level >= ClusterLevel.keyspaceNotifications
+        let forwardsToLeader: Bool = listener.clusterLevel >= ClusterLevel.keyspaceNotifications
         switch (arguments[1].keyword, arguments.count) {
         case ("get", 3...):
             let patterns: [Glob] = arguments[2...].prefix(128).map { Glob(Array($0.keyword.utf8)) }
-            let isWanted: (String) -> Bool = { name in patterns.contains { $0.matches(Array(name.utf8)) } }
-            var found: [Bytes] = settings(of: listener).filter { isWanted($0.key) }.flatMap {
+            let isRequested: (String) -> Bool = { name in patterns.contains { $0.matches(Array(name.utf8)) } }
+            var namesAndValues: [Bytes] = settings(of: listener).filter { isRequested($0.key) }.flatMap {
                 [Array($0.utf8), Array($1.description.utf8)]
             }
-            if isWanted(EventClasses.settingName) {
-                if forwardsToLeader { return call(SettingCommands.get, found) }
-                found += [Array(EventClasses.settingName.utf8), []]
+            if isRequested(EventClasses.settingName) {
+                if forwardsToLeader { return forwardedStep(SettingCommands.get, namesAndValues) }
+                namesAndValues += [Array(EventClasses.settingName.utf8), []]
             }
-            return .responded(Reply.map(found.map(Reply.bulk)).encoded(as: session.version))
+            return .responded(Reply.map(namesAndValues.map(Reply.bulk)).encoded(as: session.version))
         case ("set", 4...):
             guard session.readOnlyToken == nil else { throw CommandError.noPermission("config|set") }
-            if let classes = try set(arguments[2...], listener), forwardsToLeader {
-                return call(SettingCommands.set, [classes])
+            if let classes = try applySettings(arguments[2...], listener), forwardsToLeader {
+                return forwardedStep(SettingCommands.set, [classes])
             }
             return .responded(Reply.ok.encoded(as: session.version))
         default: throw CommandError.unknownSubcommand(arguments)
         }
     }
 
-    private static func call(_ command: Command, _ arguments: [Bytes]) -> Request.Step {
+    private static func forwardedStep(_ command: Command, _ arguments: [Bytes]) -> Request.Step {
         .call(Request.Call(command, [Array(command.name.utf8)] + arguments))
     }
 
     private static func settings(of listener: Listener) -> KeyValuePairs<String, any CustomStringConvertible> {
         [
-            "appendonly": "yes", "appendfsync": "always", "save": "", "databases": CommandLimits.databases,
+            "appendonly": "yes", "appendfsync": "always", "save": "", "databases": CommandLimits.databaseCount,
             "maxmemory": 0, "maxmemory-policy": "noeviction", "maxclients": listener.settings.maximumConnections,
-            "proto-max-bulk-len": listener.settings.valueBytes, "timeout": 0,
-            "slowlog-log-slower-than": listener.slowLog.threshold, "slowlog-max-len": listener.slowLog.maximumLength,
+            "proto-max-bulk-len": listener.settings.maximumValueBytes, "timeout": 0,
+            "slowlog-log-slower-than": listener.slowLog.thresholdMicroseconds,
+            "slowlog-max-len": listener.slowLog.maximumLength,
         ]
     }
 
     /// Applies the listener's settings if all values are valid. The settings last until the node restarts.
     /// - Returns: the new value of `notify-keyspace-events`, if the command sets it.
-    private static func set(_ settings: ArraySlice<Bytes>, _ listener: Listener) throws -> Bytes? {
-        var (rest, threshold, length) = (settings, listener.slowLog.threshold, listener.slowLog.maximumLength)
+    private static func applySettings(_ settings: ArraySlice<Bytes>, _ listener: Listener) throws -> Bytes? {
+        var (rest, threshold, length) = (
+            settings, listener.slowLog.thresholdMicroseconds, listener.slowLog.maximumLength
+        )
         var classes: Bytes?
         while let name = rest.popFirst()?.keyword {
             guard let value = rest.popFirst() else { throw CommandError.syntax }
@@ -58,14 +61,14 @@ enum ConfigCommand {
             case "slowlog-log-slower-than": threshold = try number(in: -1 ... .max)
             case "slowlog-max-len": length = Int(try number(in: SlowLog.maximumLengthRange))
             case EventClasses.settingName:
-                _ = try EventClasses(parsing: value, level: listener.level)
+                _ = try EventClasses(parsing: value, level: listener.clusterLevel)
                 classes = value
             default:
                 throw CommandError(
                     "CONFIG SET is not supported for '\(name)'; settings are in the node's configuration file")
             }
         }
-        (listener.slowLog.threshold, listener.slowLog.maximumLength) = (threshold, length)
+        (listener.slowLog.thresholdMicroseconds, listener.slowLog.maximumLength) = (threshold, length)
         return classes
     }
 }

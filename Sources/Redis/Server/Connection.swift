@@ -23,20 +23,22 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     private var context: ChannelHandlerContext?
     private var parser = RequestParser()
     /// The output that has not been passed to the channel.
-    private var backlog = OutputQueue()
-    /// The size of `backlog` plus the bytes that the channel has not yet written to the socket.
+    private var outputBacklog = OutputQueue()
+    /// The size of `outputBacklog` plus the bytes that the channel has not yet written to the socket.
     private var unsentBytes = 0
-    private var progressAt: UInt64 = 0
+    private var lastOutputProgressAt: UInt64 = 0
     /// Whether the parser needs more input.
     private var needsInput = true
-    private var isReadWanted = false
+    /// Whether the channel has requested a read that was postponed because too much input was unparsed.
+    private var hasDeferredRead = false
     private var hasInputEnded = false
-    private var isEnding = false
-    private(set) var inputAt: UInt64 = 0
+    /// Whether the connection accepts no more commands, and closes once the remaining replies are sent.
+    private var isClosing = false
+    private(set) var lastInputAt: UInt64 = 0
     /// Detects the end of the client's current pipeline. It is set after a request has failed and during a shutdown,
     /// because both take effect at the boundaries of pipelines: a failure rejects the rest of the pipeline, and a
     /// shutdown lets it finish.
-    private var pipelineEnd: PipelineEndDetector?
+    private var pipelineEndDetector: PipelineEndDetector?
     /// A (P)SUBSCRIBE that is delayed until the executor has received more of the earlier subscription changes. No
     /// further command is parsed until it has been handled.
     private var heldCommand: (arguments: [Bytes], bytes: Int, deadline: UInt64)?
@@ -47,9 +49,9 @@ final class Connection: ChannelDuplexHandler, Subscriber {
 
     /// The buffer sizes for CLIENT LIST. All but `outputPieces` are in bytes.
     var buffers: (input: Int, spareInput: Int, commands: Int, output: Int, outputPieces: Int) {
-        let (held, replies): (Int, Int) = (pipeline?.bufferBytes ?? 0, pipeline?.outputBytes ?? 0)
-        let pieces: Int = (unsentBytes + replies + OutputQueue.pieceBytes - 1) / OutputQueue.pieceBytes
-        return (parser.unparsedBytes, parser.spareBytes, held - replies, unsentBytes + replies, pieces)
+        let (pipelineBytes, replyBytes): (Int, Int) = (pipeline?.bufferBytes ?? 0, pipeline?.outputBytes ?? 0)
+        let pieces: Int = (unsentBytes + replyBytes + OutputQueue.maximumPieceBytes - 1) / OutputQueue.maximumPieceBytes
+        return (parser.unparsedBytes, parser.spareBytes, pipelineBytes - replyBytes, unsentBytes + replyBytes, pieces)
     }
 
     func unblock(with error: CommandError?) -> Bool { pipeline?.unblock(with: error) ?? false }
@@ -74,28 +76,30 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         context.close(promise: nil)
     }
 
-    func handlerRemoved(context: ChannelHandlerContext) { release() }
-    func channelInactive(context: ChannelHandlerContext) { release() }
+    func handlerRemoved(context: ChannelHandlerContext) { releaseResources() }
+    func channelInactive(context: ChannelHandlerContext) { releaseResources() }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard session != nil, !isEnding else { return }
+        guard session != nil, !isClosing else { return }
         let input = unwrapInboundIn(data)
         input.withUnsafeReadableBytes { parser.append($0) }
-        pipelineEnd?.noteInput(bytes: input.readableBytes)
+        pipelineEndDetector?.noteInput(bytes: input.readableBytes)
         listener.statistics.inputBytes += input.readableBytes
-        (needsInput, inputAt) = (false, listener.now)
+        (needsInput, lastInputAt) = (false, listener.now)
     }
 
     func channelReadComplete(context: ChannelHandlerContext) { advance() }
 
     func read(context: ChannelHandlerContext) {
-        if mayRead { context.read() } else { isReadWanted = true }
+        if mayRead { context.read() } else { hasDeferredRead = true }
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         guard case ChannelEvent.inputClosed = event else { return }
         hasInputEnded = true
-        if listener.now >= inputAt + Self.halfCloseDelay, needsInput, pipeline?.isOnlyReading == true { return close() }
+        if listener.now >= lastInputAt + Self.halfCloseDelay, needsInput, pipeline?.isOnlyReading == true {
+            return close()
+        }
         advance()
     }
 
@@ -107,7 +111,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         guard let session, let pipeline else { return }
         let head: [Reply] = pattern.map { [.text("pmessage"), .bulk($0)] } ?? [.text("message")]
         pipeline.push(Reply.push(head + [.bulk(channel), .bulk(message)]).encoded(as: session.version))
-        guard unsentBytes + pipeline.bufferBytes <= ListenerLimits.outputBytes + message.count else {
+        guard unsentBytes + pipeline.bufferBytes <= ListenerLimits.maximumOutputBytes + message.count else {
             return listener.drop(self, "the subscriber reads too slowly")
         }
         advance()
@@ -116,15 +120,15 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     func disconnectAfterLostEvents() { listener.drop(self, "the subscriber may have missed keyspace events") }
 
     /// Enforces the timeouts and token revocation, and resumes a held command. Called periodically.
-    func check(now: UInt64) {
+    func performPeriodicChecks(now: UInt64) {
         guard let session else { return }
-        if unsentBytes > 0, now >= progressAt + ListenerLimits.stalledOutputTimeout {
+        if unsentBytes > 0, now >= lastOutputProgressAt + ListenerLimits.stalledOutputTimeout {
             listener.drop(self, "the client does not read its replies")
         } else if session.isRevoked {
             listener.drop(self, "its token was revoked")
         } else if !session.hasAuthenticated, now >= session.createdAt + ListenerLimits.authenticationTimeout {
             close()
-        } else if let held = heldCommand, now >= held.deadline || !session.mustWait(held.arguments) {
+        } else if let held = heldCommand, now >= held.deadline || !session.mustDelaySubscription(held.arguments) {
             heldCommand = nil
             pipeline?.add(session.handle(held.arguments))
             advance()
@@ -136,17 +140,17 @@ final class Connection: ChannelDuplexHandler, Subscriber {
 
     func close() {
         let context = context
-        release()
+        releaseResources()
         context?.close(promise: nil)
     }
 
-    private func release() {
+    private func releaseResources() {
         pipeline.take()?.abandon()
         if let session = session.take() {
             session.end()
             listener.remove(session.id)
         }
-        (context, parser, backlog, heldCommand) = (nil, RequestParser(), OutputQueue(), nil)
+        (context, parser, outputBacklog, heldCommand) = (nil, RequestParser(), OutputQueue(), nil)
         listener.noteBuffers(grewBy: -exchange(&bufferBytes, with: 0))
     }
 
@@ -162,15 +166,17 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         repeat {
             hadOutputSpace = hasOutputSpace
             parse(into: pipeline, session)
-            pipeline.advance(maySubmit: hadOutputSpace, isInputDrained: isBetweenCommands && pipelineEnd == nil)
-            let isHolding = !isEnding && !hasInputEnded && pipelineEnd?.holds(replyBytes: pipeline.outputBytes) == true
-            write(isHolding ? OutputQueue() : pipeline.takeOutput())
+            pipeline.advance(maySubmit: hadOutputSpace, isInputDrained: isBetweenCommands && pipelineEndDetector == nil)
+            let isHoldingReplies =
+                !isClosing && !hasInputEnded
+                && pipelineEndDetector?.shouldHoldReplies(replyBytes: pipeline.outputBytes) == true
+            write(isHoldingReplies ? OutputQueue() : pipeline.takeOutput())
         } while context != nil && (mayParse(pipeline) || !hadOutputSpace && hasOutputSpace)
         guard let context else { return }
-        let isDone = pipeline.isEmpty && (isEnding || hasInputEnded && needsInput)
+        let isDone = pipeline.isEmpty && (isClosing || hasInputEnded && needsInput)
         if isDone && unsentBytes == 0 || hasInputEnded && pipeline.isBlocked { return close() }
-        if isReadWanted, mayRead {
-            isReadWanted = false
+        if hasDeferredRead, mayRead {
+            hasDeferredRead = false
             context.read()
         }
         let input: Int = parser.bufferedBytes + (heldCommand?.bytes ?? 0)
@@ -180,21 +186,21 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     }
 
     private func awaitPipelineEnd() {
-        guard pipelineEnd == nil else { return }
-        pipelineEnd = PipelineEndDetector()
+        guard pipelineEndDetector == nil else { return }
+        pipelineEndDetector = PipelineEndDetector()
         scheduleTick()
     }
 
     private func scheduleTick() {
         context?.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(PipelineEndDetector.tickMilliseconds)) {
             [self] in
-            let status = pipelineEnd?.tick(isBetweenCommands: isBetweenCommands)
+            let status = pipelineEndDetector?.tick(isBetweenCommands: isBetweenCommands)
             if status == .pending {
                 scheduleTick()
             } else {
                 // Closing is the only way to keep the rest of an endless pipeline from running.
-                isEnding = isEnding || listener.isStopping || status == .overdue
-                pipelineEnd = nil
+                isClosing = isClosing || listener.isStopping || status == .timedOut
+                pipelineEndDetector = nil
             }
             advance()
         }
@@ -202,10 +208,10 @@ final class Connection: ChannelDuplexHandler, Subscriber {
 
     private var isBetweenCommands: Bool { parser.isBetweenCommands && heldCommand == nil }
     private var mayRead: Bool { needsInput || parser.unparsedBytes < ListenerLimits.readAheadBytes }
-    private var hasOutputSpace: Bool { unsentBytes < ListenerLimits.outputBytes }
+    private var hasOutputSpace: Bool { unsentBytes < ListenerLimits.maximumOutputBytes }
 
     private func mayParse(_ pipeline: Pipeline) -> Bool {
-        !needsInput && !isEnding && hasOutputSpace && pipeline.hasSpace && heldCommand == nil
+        !needsInput && !isClosing && hasOutputSpace && pipeline.hasSpace && heldCommand == nil
     }
 
     private func parse(into pipeline: Pipeline, _ session: Session) {
@@ -218,39 +224,39 @@ final class Connection: ChannelDuplexHandler, Subscriber {
                     break
                 }
                 count += 1
-                if session.mustWait(arguments) {
+                if session.mustDelaySubscription(arguments) {
                     let bytes: Int = arguments.reduce(0) { $0 + $1.count + 32 }
                     heldCommand = (arguments, bytes, listener.now + ListenerLimits.subscriptionTimeout)
                     break
                 }
                 pipeline.add(session.handle(arguments))
-                isEnding = session.hasQuit
+                isClosing = session.hasQuit
             } catch {
-                listener.metrics.protocolErrors.count()
+                listener.metrics.protocolErrors.increment()
                 pipeline.add(.reply(Reply.failure("ERR Protocol error: \(error.reason)").encoded(as: session.version)))
-                isEnding = true
+                isClosing = true
             }
         }
         guard count > 0 else { return }
-        listener.metrics.commands.count(count)
+        listener.metrics.commands.increment(count)
         listener.statistics.commands += count
     }
 
     private func write(_ output: OutputQueue) {
         guard context != nil else { return }
-        if unsentBytes == 0, output.count > 0 { progressAt = listener.now }
-        unsentBytes += output.count
-        listener.statistics.outputBytes += output.count
-        backlog.append(output)
+        if unsentBytes == 0, output.byteCount > 0 { lastOutputProgressAt = listener.now }
+        unsentBytes += output.byteCount
+        listener.statistics.outputBytes += output.byteCount
+        outputBacklog.append(output)
         // Pass the next piece to the channel only when the socket has taken the previous piece.
-        while let context, unsentBytes == backlog.count, let piece = backlog.takePiece() {
+        while let context, unsentBytes == outputBacklog.byteCount, let piece = outputBacklog.takePiece() {
             var isFlushing = true
             let buffer = piece.withUnsafeBytes { ByteBuffer(bytes: $0) }
             context.writeAndFlush(wrapOutboundOut(buffer)).assumeIsolated().whenSuccess {
                 [self, length = piece.count] in
                 unsentBytes -= length
                 guard !isFlushing else { return }
-                progressAt = listener.now
+                lastOutputProgressAt = listener.now
                 advance()
             }
             isFlushing = false

@@ -5,24 +5,27 @@ import KVSecurity
 /// A connection's authentication state: its token and the token's permissions. The token must cover all records of the
 /// database, because commands and scripts can name any key.
 struct Credentials {
+    /// The node's access control; `nil` if authentication is off.
     private let access: AccessControl?
-    private let prefix: Bytes
-    private let readers: ConnectionLimit
+    private let databasePrefix: Bytes
+    private let readOnlyConnectionLimit: ConnectionLimit
+    /// The token, in the form of an HTTP `Authorization` header value.
     private var authorization: String?
     /// The connection's slot in the connection limit for read-only tokens, if it last authenticated with such a token.
     /// The connection counts towards that limit even after RESET.
     private var permit: ConnectionLimit.Permit?
     private(set) var grant: Grant?
+    /// Whether the connection has ever authenticated, or does not need to. `logOut` does not reset this.
     private(set) var hasAuthenticated: Bool
 
-    init(access: AccessControl?, prefix: Bytes, readers: ConnectionLimit) {
+    init(access: AccessControl?, databasePrefix: Bytes, readOnlyConnectionLimit: ConnectionLimit) {
         self.access = access
-        self.prefix = prefix
-        self.readers = readers
+        self.databasePrefix = databasePrefix
+        self.readOnlyConnectionLimit = readOnlyConnectionLimit
         (grant, hasAuthenticated) = access == nil ? (.everything, true) : (nil, false)
     }
 
-    var readOnlyToken: String? { permit?.reader }
+    var readOnlyToken: String? { permit?.tokenName }
     var user: String { authorization == nil ? "default" : grant?.name ?? "default" }
 
     var isRevoked: Bool {
@@ -42,30 +45,30 @@ struct Credentials {
                 "AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"
             )
         }
-        let field = "Bearer " + token.text
-        let found: Grant
+        let headerValue = "Bearer " + token.text
+        let newGrant: Grant
         do {
-            found = try access.grant(authorization: field)
+            newGrant = try access.grant(authorization: headerValue)
         } catch {
             let reason =
-                error == .flood
+                error == .tooManyFailures
                 ? "too many recent authentication failures; check the token and retry later"
                 : "invalid username-password pair or user is disabled."
             throw CommandError(code: "WRONGPASS", reason)
         }
-        guard found.covers(prefix) else {
-            throw CommandError(code: "NOPERM", "this token does not cover the prefix \(prefix.text)")
+        guard newGrant.covers(databasePrefix) else {
+            throw CommandError(code: "NOPERM", "this token does not cover the prefix \(databasePrefix.text)")
         }
-        if found.reader != readOnlyToken { permit = try found.reader.map(acquirePermit) }
-        (authorization, grant, hasAuthenticated) = (field, found, true)
+        if newGrant.readOnlyTokenName != readOnlyToken { permit = try newGrant.readOnlyTokenName.map(acquirePermit) }
+        (authorization, grant, hasAuthenticated) = (headerValue, newGrant, true)
     }
 
     private func acquirePermit(for reader: String) throws -> ConnectionLimit.Permit {
-        if let permit = readers.acquirePermit(for: reader) { return permit }
+        if let permit = readOnlyConnectionLimit.acquirePermit(for: reader) { return permit }
         throw CommandError("max number of clients reached for read-only tokens; close some or use another node")
     }
 
-    mutating func end() { permit = nil }
+    mutating func releasePermit() { permit = nil }
 
     mutating func logOut() {
         if access != nil { (authorization, grant) = (nil, nil) }

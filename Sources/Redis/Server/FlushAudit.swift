@@ -22,36 +22,36 @@ struct FlushAudit {
     /// Records the flushes that took effect, or may have. A script's flushes are known only from its response.
     /// - Returns: whether there were any flushes.
     func record(_ requests: [Request], _ completion: Completion, token: String?, client: String) -> Bool {
-        let flushed: [Int?] =
+        let flushedDatabases: [Int?] =
             switch completion {
             case .responses(let responses): zip(requests, responses).flatMap(Self.flushes)
             case .failed(let failure): failure == .uncertain ? requests.flatMap(Self.flushes) : []
             }
-        for number in flushed {
+        for number in flushedDatabases {
             trail.enqueue(
                 AuditTrail.log(
                     number == nil ? "redis.flushall" : "redis.flushdb",
                     target: "database=\(database)" + (number.map { " db=\($0)" } ?? ""), token: token, client: client,
                     outcome: completion == .failed(.uncertain) ? .unknown : .ok, to: logger))
         }
-        return !flushed.isEmpty
+        return !flushedDatabases.isEmpty
     }
 
     private static func flushes(of request: Request, _ response: Response) -> [Int?] {
-        if case .flushed(let inScripts, let inner) = response {
-            return flushes(of: request, inner) + inScripts.databases
+        if case .flushed(let scriptFlushes, let inner) = response {
+            return flushes(of: request, inner) + scriptFlushes.databases
         }
         return isApplied(response) ? flushes(of: request) : []
     }
 
     /// Returns one element for each flush in the request: the database number for FLUSHDB, or `nil` for FLUSHALL.
     private static func flushes(of request: Request) -> [Int?] {
-        var (number, flushed): (Int, [Int?]) = (request.database, [])
+        var (number, flushedDatabases): (Int, [Int?]) = (request.database, [])
         for call in calls(of: request) {
             if call.command.name == "select" { number = (try? call.arguments[1].databaseNumber()) ?? number }
-            if isFlush(call) { flushed.append(call.command.name == "flushdb" ? number : nil) }
+            if isFlush(call) { flushedDatabases.append(call.command.name == "flushdb" ? number : nil) }
         }
-        return flushed
+        return flushedDatabases
     }
 
     private static func mayFlush(_ call: Request.Call) -> Bool {

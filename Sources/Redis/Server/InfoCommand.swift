@@ -14,17 +14,19 @@ struct InfoCommand {
     }
 
     private static let maximumArguments: Int = 128
-    private static let machineBytes: Int? = MachineMemory.bytes
+    private static let totalSystemMemoryBytes: Int? = MachineMemory.limitBytes
 
     private let sections: [Section]
     private let listener: Listener
     private let isSentinel: Bool
 
     init(_ arguments: [Bytes], _ session: Session, _ listener: Listener) {
-        let wanted: Set<String> = Set(arguments.dropFirst().prefix(Self.maximumArguments).map(\.keyword))
-        let isAll: Bool = !wanted.isDisjoint(with: ["all", "everything"])
-        let isDefault: Bool = wanted.isEmpty || wanted.contains("default")
-        sections = Section.allCases.filter { isAll || isDefault && $0 != .commandstats || wanted.contains($0.rawValue) }
+        let requestedSections: Set<String> = Set(arguments.dropFirst().prefix(Self.maximumArguments).map(\.keyword))
+        let isAll: Bool = !requestedSections.isDisjoint(with: ["all", "everything"])
+        let isDefault: Bool = requestedSections.isEmpty || requestedSections.contains("default")
+        sections = Section.allCases.filter {
+            isAll || isDefault && $0 != .commandstats || requestedSections.contains($0.rawValue)
+        }
         self.listener = listener
         isSentinel = session.activity.isSentinelClient
     }
@@ -34,14 +36,16 @@ struct InfoCommand {
     func action(version: ProtocolVersion) -> Action {
         guard sections.contains(.keyspace) else { return .reply(reply().encoded(as: version)) }
         return .deferred { finish in
-            guard !listener.client.listeners.isEmpty else { return finish(replyNow().encoded(as: version)) }
+            guard !listener.client.listeners.isEmpty else {
+                return finish(replyWithCachedCounts().encoded(as: version))
+            }
             listener.client.census.refresh { finish(reply().encoded(as: version)) }
         }
     }
 
     /// Returns the reply with the cached key counts, without waiting for a new count.
-    func replyNow() -> Reply {
-        if sections.contains(.keyspace), !listener.isCutOff { listener.client.census.refresh() }
+    func replyWithCachedCounts() -> Reply {
+        if sections.contains(.keyspace), !listener.isCutOffFromQuorum { listener.client.census.refresh() }
         return reply()
     }
 
@@ -66,7 +70,8 @@ struct InfoCommand {
         case .stats: return statistics
         case .replication:
             let role: Fields =
-                listener.isCutOff ? [("role", "slave"), ("master_link_status", "down")] : [("role", "master")]
+                listener.isCutOffFromQuorum
+                ? [("role", "slave"), ("master_link_status", "down")] : [("role", "master")]
             return role + [("connected_slaves", 0), ("master_repl_offset", 0)]
         case .cpu:
             let usage: ProcessUsage = ProcessUsage()
@@ -82,7 +87,7 @@ struct InfoCommand {
         case .cluster: return [("cluster_enabled", 0)]
         case .keyspace:
             return listener.client.census.counts.enumerated().filter { $1.keys > 0 }.map { number, count in
-                ("db\(number)", "keys=\(count.keys),expires=\(count.expiring),avg_ttl=\(count.averageLifetime)")
+                ("db\(number)", "keys=\(count.keys),expires=\(count.expiringKeys),avg_ttl=\(count.averageTTL)")
             }
         }
     }
@@ -93,7 +98,7 @@ struct InfoCommand {
             ("redis_version", ServerCommands.redisVersion), ("server_name", "kvstore"),
             ("redis_mode", isSentinel ? "sentinel" : "standalone"), ("os", "Linux"), ("arch_bits", Int.bitWidth),
             ("process_id", ProcessUsage.processID), ("run_id", ServerCommands.runID(listener)),
-            ("tcp_port", listener.settings.port), ("server_time_usec", listener.wall * 1_000),
+            ("tcp_port", listener.settings.port), ("server_time_usec", listener.wallMilliseconds * 1_000),
             ("uptime_in_seconds", uptime), ("uptime_in_days", uptime / 86_400),
         ]
     }
@@ -103,13 +108,13 @@ struct InfoCommand {
         let used: (resident: Int, anonymous: Int)? = ProcessUsage().memory
         let sizes: [(String, Int?)] = [
             ("used_memory", used?.anonymous), ("used_memory_rss", used?.resident),
-            ("total_system_memory", Self.machineBytes), ("maxmemory", 0),
+            ("total_system_memory", Self.totalSystemMemoryBytes), ("maxmemory", 0),
         ]
-        let known: Fields = sizes.flatMap { name, bytes -> Fields in
+        let sizeFields: Fields = sizes.flatMap { name, bytes -> Fields in
             bytes.map { [(name, $0), (name + "_human", Self.humanReadable($0))] } ?? []
         }
         let buffers: Int = listener.metrics.bufferBytes.load(ordering: .relaxed)
-        return known + [("maxmemory_policy", "noeviction"), ("mem_clients_normal", buffers)]
+        return sizeFields + [("maxmemory_policy", "noeviction"), ("mem_clients_normal", buffers)]
     }
 
     private var statistics: Fields {

@@ -6,15 +6,15 @@ import Synchronization
 package final class ListenerMetrics: Sendable {
     let connections = Atomic(0)
     let readOnlyConnections: ConnectionLimit
-    let blocked = Atomic(0)
+    let blockedClients = Atomic(0)
     let bufferBytes = Atomic(0)
     let commands = Atomic(0)
     let batches = Atomic(0)
     let resends = Atomic(0)
-    let notApplied = Atomic(0)
-    let uncertain = Atomic(0)
+    let notAppliedCommands = Atomic(0)
+    let uncertainCommands = Atomic(0)
     let protocolErrors = Atomic(0)
-    let dropped = Atomic(0)
+    let droppedConnections = Atomic(0)
 
     package init(maximumConnections: Int) { readOnlyConnections = ConnectionLimit(maximumConnections) }
 
@@ -23,17 +23,18 @@ package final class ListenerMetrics: Sendable {
             metric("commands", "Redis commands received.", commands),
             metric("batches", "Batches of Redis commands sent to a leader.", batches),
             metric("resends", "Batches that were resent because their outcome was unknown.", resends),
-            metric("not_applied", "Redis commands that failed without being run.", notApplied),
-            metric("uncertain", "Redis commands whose outcome remained unknown.", uncertain),
+            metric("not_applied", "Redis commands that failed without being run.", notAppliedCommands),
+            metric("uncertain", "Redis commands whose outcome remained unknown.", uncertainCommands),
             metric("protocol_errors", "Redis connections closed because of invalid input.", protocolErrors),
-            metric("dropped_connections", "Redis connections closed or rejected because of a limit.", dropped),
+            metric(
+                "dropped_connections", "Redis connections closed or rejected because of a limit.", droppedConnections),
         ]
     }
 
     package var gauges: [NodeStatus.Counter] {
         [
             metric("connections", "Open Redis connections.", connections),
-            metric("blocked_clients", "Redis clients waiting in a blocking command.", blocked),
+            metric("blocked_clients", "Redis clients waiting in a blocking command.", blockedClients),
             metric("buffer_bytes", "Bytes buffered for Redis connections.", bufferBytes),
         ]
     }
@@ -44,5 +45,5 @@ package final class ListenerMetrics: Sendable {
 }
 
 extension Atomic where Value == Int {
-    func count(_ amount: Int = 1) { add(amount, ordering: .relaxed) }
+    func increment(_ amount: Int = 1) { add(amount, ordering: .relaxed) }
 }

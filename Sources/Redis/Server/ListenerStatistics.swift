@@ -3,7 +3,7 @@ import KVRedisExecutor
 
 /// One listener's totals, for INFO.
 struct ListenerStatistics {
-    struct Calls {
+    struct CallTotals {
         var count: Int = 0
         var microseconds: UInt64 = 0
     }
@@ -15,7 +15,7 @@ struct ListenerStatistics {
     var outputBytes: Int = 0
     private(set) var commandsPerSecond: Int = 0
     /// The commands that the executor has run, by name.
-    private(set) var calls: [String: Calls] = [:]
+    private(set) var calls: [String: CallTotals] = [:]
     private var lastSample: (commands: Int, at: UInt64)?
 
     /// Updates `commandsPerSecond`. `now` is in milliseconds.
@@ -31,12 +31,12 @@ struct ListenerStatistics {
         let share: UInt64 = microseconds / UInt64(max(requests.count, 1))
         for request in requests {
             guard let name = request.commandName else { continue }
-            calls[name, default: Calls()].add(share)
+            calls[name, default: CallTotals()].add(share)
         }
     }
 }
 
-extension ListenerStatistics.Calls {
+extension ListenerStatistics.CallTotals {
     fileprivate mutating func add(_ duration: UInt64) { (count, microseconds) = (count + 1, microseconds + duration) }
 }
 

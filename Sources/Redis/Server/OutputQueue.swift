@@ -4,22 +4,22 @@ package import KVRedisCommands
 /// is never copied as a whole.
 package struct OutputQueue {
     /// The maximum size of one write to the socket, so that a slow reader's progress is visible.
-    package static let pieceBytes: Int = 256 << 10
+    package static let maximumPieceBytes: Int = 256 << 10
 
     private var chunks: ArraySlice<Bytes> = []
     /// The number of bytes already taken from the first chunk.
     private var offset: Int = 0
     /// The output that follows `chunks`. Most connections never need more than this buffer.
     private var tail: Bytes = []
-    package private(set) var count: Int = 0
+    package private(set) var byteCount: Int = 0
 
     package init() {}
 
     package mutating func append(_ bytes: Bytes) {
-        count += bytes.count
+        byteCount += bytes.count
         if tail.isEmpty {
             tail = bytes
-        } else if tail.count + bytes.count <= Self.pieceBytes {
+        } else if tail.count + bytes.count <= Self.maximumPieceBytes {
             tail += bytes
         } else {
             chunks.append(exchange(&tail, with: bytes))
@@ -33,18 +33,18 @@ package struct OutputQueue {
         append(other.tail)
     }
 
-    /// Removes and returns up to `pieceBytes` bytes. Returns `nil` if the queue is empty.
+    /// Removes and returns up to `maximumPieceBytes` bytes. Returns `nil` if the queue is empty.
     package mutating func takePiece() -> ArraySlice<UInt8>? {
-        guard count > 0 else { return nil }
+        guard byteCount > 0 else { return nil }
         if chunks.isEmpty {
-            guard tail.count > Self.pieceBytes else {
-                count = 0
+            guard tail.count > Self.maximumPieceBytes else {
+                byteCount = 0
                 return exchange(&tail, with: [])[...]
             }
             chunks.append(exchange(&tail, with: []))
         }
-        let piece = chunks[chunks.startIndex][offset...].prefix(Self.pieceBytes)
-        (offset, count) = (offset + piece.count, count - piece.count)
+        let piece = chunks[chunks.startIndex][offset...].prefix(Self.maximumPieceBytes)
+        (offset, byteCount) = (offset + piece.count, byteCount - piece.count)
         if offset == chunks[chunks.startIndex].count {
             // Free the chunk explicitly, because an `ArraySlice` keeps removed elements alive.
             chunks[chunks.startIndex] = []

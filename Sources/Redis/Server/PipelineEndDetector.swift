@@ -8,39 +8,44 @@
 struct PipelineEndDetector {
     enum Status {
         case pending
-        case reached
+        case ended
         /// The client keeps sending, and no end can be detected.
-        case overdue
+        case timedOut
     }
 
     static let tickMilliseconds: Int64 = 10
-    private static let silentTicks = 5
+    private static let requiredSilentTicks = 5
     /// The number of consecutive ticks with little input after which the pipeline also counts as ended. A client that
     /// multiplexes may never be silent, but unlike a long pipeline, it sends only a few complete commands at a time.
-    private static let sparseTicks = 25
-    private static let sparseBytes = 4 << 10
+    private static let requiredSparseTicks = 25
+    private static let sparseTickLimitBytes = 4 << 10
     /// The limits on holding back replies, because a client may need replies before it can send the rest.
-    private static let holdingTicks = 50
-    private static let holdingBytes = 4 << 20
+    private static let maximumHoldTicks = 50
+    private static let maximumHeldBytes = 4 << 20
     private static let maximumTicks = 300
 
     private var ticks = 0
-    private var silentCount = 0
-    private var sparseCount = 0
-    private var receivedBytes = 0
+    private var consecutiveSilentTicks = 0
+    private var consecutiveSparseTicks = 0
+    private var bytesSinceLastTick = 0
 
-    func holds(replyBytes: Int) -> Bool { ticks < Self.holdingTicks && replyBytes < Self.holdingBytes }
+    func shouldHoldReplies(replyBytes: Int) -> Bool {
+        ticks < Self.maximumHoldTicks && replyBytes < Self.maximumHeldBytes
+    }
 
-    mutating func noteInput(bytes: Int) { receivedBytes += bytes }
+    mutating func noteInput(bytes: Int) { bytesSinceLastTick += bytes }
 
     /// Processes one timer tick, and returns whether the pipeline has ended.
     /// - Parameter isBetweenCommands: whether all input has been parsed, and ends with a complete command.
     mutating func tick(isBetweenCommands: Bool) -> Status {
         ticks += 1
-        silentCount = isBetweenCommands && receivedBytes == 0 ? silentCount + 1 : 0
-        sparseCount = isBetweenCommands && receivedBytes < Self.sparseBytes ? sparseCount + 1 : 0
-        receivedBytes = 0
-        if silentCount >= Self.silentTicks || sparseCount >= Self.sparseTicks { return .reached }
-        return ticks < Self.maximumTicks ? .pending : .overdue
+        consecutiveSilentTicks = isBetweenCommands && bytesSinceLastTick == 0 ? consecutiveSilentTicks + 1 : 0
+        consecutiveSparseTicks =
+            isBetweenCommands && bytesSinceLastTick < Self.sparseTickLimitBytes ? consecutiveSparseTicks + 1 : 0
+        bytesSinceLastTick = 0
+        if consecutiveSilentTicks >= Self.requiredSilentTicks || consecutiveSparseTicks >= Self.requiredSparseTicks {
+            return .ended
+        }
+        return ticks < Self.maximumTicks ? .pending : .timedOut
     }
 }

@@ -84,12 +84,12 @@ private final class PlaintextGuard: ChannelInboundHandler, RemovableChannelHandl
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    private static let handshakeRecord: UInt8 = 22
+    private static let tlsHandshakeRecordType: UInt8 = 22
     private var isRejected = false
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !isRejected, let first = unwrapInboundIn(data).readableBytesView.first else { return }
-        guard first != Self.handshakeRecord else {
+        guard first != Self.tlsHandshakeRecordType else {
             context.fireChannelRead(data)
             return context.pipeline.syncOperations.removeHandler(self, promise: nil)
         }

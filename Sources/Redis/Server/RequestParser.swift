@@ -4,7 +4,7 @@ package import KVRedisCommands
 /// linear in the bytes received, whatever lengths the headers declare.
 package struct RequestParser {
     /// A protocol error. The stream cannot be resynchronized, so the connection closes after this error.
-    package struct Violation: Error, Hashable {
+    package struct ProtocolViolation: Error, Hashable {
         package let reason: String
     }
 
@@ -14,8 +14,8 @@ package struct RequestParser {
     /// The number of bytes after `offset` that are known to contain no line break.
     private var searchedBytes = 0
     private var arguments: [Bytes] = []
-    private var missingArguments = 0
-    private var nextLength: Int?
+    private var remainingArgumentCount = 0
+    private var nextArgumentLength: Int?
     private var requestBytes = 0
 
     package init() {}
@@ -23,7 +23,7 @@ package struct RequestParser {
     package var unparsedBytes: Int { buffer.count - offset }
     var spareBytes: Int { buffer.capacity - buffer.count }
     package var bufferedBytes: Int { buffer.count + requestBytes + 32 * arguments.count }
-    package var isBetweenCommands: Bool { unparsedBytes == 0 && missingArguments == 0 }
+    package var isBetweenCommands: Bool { unparsedBytes == 0 && remainingArgumentCount == 0 }
 
     package mutating func append(_ bytes: UnsafeRawBufferPointer) {
         if offset > 0, offset >= unparsedBytes {
@@ -34,84 +34,87 @@ package struct RequestParser {
     }
 
     /// Returns the next command's arguments, which are never empty, or `nil` if more input is needed.
-    package mutating func next() throws(Violation) -> [Bytes]? {
+    package mutating func next() throws(ProtocolViolation) -> [Bytes]? {
         defer {
             if offset == buffer.count {
                 buffer.removeAll(keepingCapacity: buffer.capacity <= 16 << 10)
                 offset = 0
             }
         }
-        while missingArguments == 0 {
+        while remainingArgumentCount == 0 {
             guard offset < buffer.count else { return nil }
             guard buffer[offset] == UInt8(ascii: "*") else {
-                guard let line = try line(or: "too big inline request") else { return nil }
+                guard let line = try consumeLine(tooLongReason: "too big inline request") else { return nil }
                 guard let inlineArguments = InlineCommand.split(buffer[line]) else {
-                    throw Violation(reason: "unbalanced quotes in request")
+                    throw ProtocolViolation(reason: "unbalanced quotes in request")
                 }
                 if inlineArguments.isEmpty { continue }
                 return inlineArguments
             }
-            guard try readCount() else { return nil }
+            guard try readArgumentCount() else { return nil }
         }
-        while missingArguments > 0 {
-            if nextLength == nil { nextLength = try readLength() }
-            guard let length = nextLength, unparsedBytes >= length + 2 else { return nil }
+        while remainingArgumentCount > 0 {
+            if nextArgumentLength == nil { nextArgumentLength = try readArgumentLength() }
+            guard let length = nextArgumentLength, unparsedBytes >= length + 2 else { return nil }
             guard buffer[offset + length] == 0x0D, buffer[offset + length + 1] == 0x0A else {
-                throw Violation(reason: "a bulk string is longer than its announced length")
+                throw ProtocolViolation(reason: "a bulk string is longer than its announced length")
             }
             arguments.append(
                 buffer.withUnsafeBufferPointer { [offset] in
                     Array(UnsafeBufferPointer(rebasing: $0[offset..<offset + length]))
                 })
             (offset, requestBytes) = (offset + length + 2, requestBytes + length)
-            (nextLength, missingArguments) = (nil, missingArguments - 1)
+            (nextArgumentLength, remainingArgumentCount) = (nil, remainingArgumentCount - 1)
         }
         requestBytes = 0
         return exchange(&arguments, with: [])
     }
 
-    private mutating func readCount() throws(Violation) -> Bool {
-        guard let line = try line(or: "too big mbulk count string") else { return false }
-        guard let count = number(in: line), count <= ListenerLimits.arguments else {
-            throw Violation(reason: "invalid multibulk length")
+    private mutating func readArgumentCount() throws(ProtocolViolation) -> Bool {
+        guard let line = try consumeLine(tooLongReason: "too big mbulk count string") else { return false }
+        guard let count = number(in: line), count <= ListenerLimits.maximumArguments else {
+            throw ProtocolViolation(reason: "invalid multibulk length")
         }
-        guard isAuthenticated || count <= ListenerLimits.unauthenticatedArguments else {
-            throw Violation(reason: "unauthenticated multibulk length")
+        guard isAuthenticated || count <= ListenerLimits.maximumUnauthenticatedArguments else {
+            throw ProtocolViolation(reason: "unauthenticated multibulk length")
         }
-        missingArguments = max(count, 0)
-        arguments.reserveCapacity(min(missingArguments, 16))
+        remainingArgumentCount = max(count, 0)
+        arguments.reserveCapacity(min(remainingArgumentCount, 16))
         return true
     }
 
-    private mutating func readLength() throws(Violation) -> Int? {
-        guard let line = try line(or: "too big bulk count string") else { return nil }
+    private mutating func readArgumentLength() throws(ProtocolViolation) -> Int? {
+        guard let line = try consumeLine(tooLongReason: "too big bulk count string") else { return nil }
         let marker = buffer[line.lowerBound]
         guard marker == UInt8(ascii: "$") else {
-            throw Violation(reason: "expected '$', got '\([marker].text)'")
+            throw ProtocolViolation(reason: "expected '$', got '\([marker].text)'")
         }
-        guard let length = number(in: line), length >= 0 else { throw Violation(reason: "invalid bulk length") }
-        guard length <= ListenerLimits.argumentBytes else {
-            throw Violation(
-                reason: "invalid bulk length: an argument is limited to \(ListenerLimits.argumentBytes) bytes")
+        guard let length = number(in: line), length >= 0 else { throw ProtocolViolation(reason: "invalid bulk length") }
+        guard length <= ListenerLimits.maximumArgumentBytes else {
+            throw ProtocolViolation(
+                reason: "invalid bulk length: an argument is limited to \(ListenerLimits.maximumArgumentBytes) bytes")
         }
-        guard length <= ListenerLimits.requestBytes - requestBytes else {
-            throw Violation(reason: "invalid bulk length: a request is limited to \(ListenerLimits.requestBytes) bytes")
+        guard length <= ListenerLimits.maximumRequestBytes - requestBytes else {
+            throw ProtocolViolation(
+                reason: "invalid bulk length: a request is limited to \(ListenerLimits.maximumRequestBytes) bytes")
         }
-        guard isAuthenticated || length <= ListenerLimits.unauthenticatedArgumentBytes else {
-            throw Violation(reason: "unauthenticated bulk length")
+        guard isAuthenticated || length <= ListenerLimits.maximumUnauthenticatedArgumentBytes else {
+            throw ProtocolViolation(reason: "unauthenticated bulk length")
         }
         return length
     }
 
     /// Consumes a line, and returns its range without the line break, or `nil` if the line is incomplete. Throws a
     /// protocol error with `reason` if the line is too long.
-    private mutating func line(or reason: @autoclosure () -> String) throws(Violation) -> Range<Int>? {
-        let limit = min(buffer.count, offset + ListenerLimits.inlineBytes)
+    private mutating func consumeLine(tooLongReason reason: @autoclosure () -> String) throws(ProtocolViolation)
+        -> Range<Int>?
+    {
+        let limit = min(buffer.count, offset + ListenerLimits.maximumLineBytes)
         var end = offset + searchedBytes
         while end < limit, buffer[end] != 0x0A { end += 1 }
         guard end < limit else {
             searchedBytes = end - offset
-            if searchedBytes >= ListenerLimits.inlineBytes { throw Violation(reason: reason()) }
+            if searchedBytes >= ListenerLimits.maximumLineBytes { throw ProtocolViolation(reason: reason()) }
             return nil
         }
         defer { (offset, searchedBytes) = (end + 1, 0) }

@@ -4,25 +4,26 @@ import KVRedisExecutor
 /// Implements the SENTINEL queries with which clients find a live listener. The master's name is the database name.
 enum SentinelCommand {
     static func run(_ arguments: [Bytes], _ listener: Listener) throws -> Reply {
-        let (own, name) = (listener.settings.address, listener.settings.database)
-        let others = listener.client.listeners.map(\.address).filter { $0 != own }
+        let (ownAddress, name) = (listener.settings.address, listener.settings.database)
+        let otherListeners = listener.client.listeners.map(\.address).filter { $0 != ownAddress }
         var description: Reply {
             describe(
-                listener.master.name(), name: name, flags: listener.isCutOff ? "master,s_down,disconnected" : "master",
-                ["num-other-sentinels": "\(others.count)", "quorum": "1", "num-slaves": "0"])
+                listener.master.advertise(), name: name,
+                flags: listener.isCutOffFromQuorum ? "master,s_down,disconnected" : "master",
+                ["num-other-sentinels": "\(otherListeners.count)", "quorum": "1", "num-slaves": "0"])
         }
-        let isKnown = arguments.count == 3 && arguments[2].text == name
+        let namesThisDatabase = arguments.count == 3 && arguments[2].text == name
         switch (arguments[1].keyword, arguments.count) {
         case ("masters", 2): return .array([description])
         case ("myid", 2): return .text(ServerCommands.runID(listener))
         case ("get-master-addr-by-name", 3):
-            guard isKnown, !listener.isCutOff else { return .nullArray }
-            let (host, port) = split(listener.master.name())
+            guard namesThisDatabase, !listener.isCutOffFromQuorum else { return .nullArray }
+            let (host, port) = split(listener.master.advertise())
             return .array([.text(host), .text(port)])
-        case ("master", 3) where isKnown: return description
-        case ("replicas", 3) where isKnown, ("slaves", 3) where isKnown: return .array([])
-        case ("sentinels", 3) where isKnown:
-            return .array(others.map { describe($0, name: $0, flags: "sentinel", [:]) })
+        case ("master", 3) where namesThisDatabase: return description
+        case ("replicas", 3) where namesThisDatabase, ("slaves", 3) where namesThisDatabase: return .array([])
+        case ("sentinels", 3) where namesThisDatabase:
+            return .array(otherListeners.map { describe($0, name: $0, flags: "sentinel", [:]) })
         case ("master", 3), ("replicas", 3), ("slaves", 3), ("sentinels", 3):
             throw CommandError("No such master with that name")
         default: throw CommandError.unknownSubcommand(arguments)
@@ -36,12 +37,15 @@ enum SentinelCommand {
         listener.client.subscriptions.deliver(Array(message.utf8), channel: SentinelChannel.switchMaster)
     }
 
-    private static func describe(_ address: String, name: String, flags: String, _ more: KeyValuePairs<String, String>)
+    private static func describe(
+        _ address: String, name: String, flags: String, _ extraFields: KeyValuePairs<String, String>
+    )
         -> Reply
     {
         let (host, port) = split(address)
         return .map(
-            (["name", name, "ip", host, "port", port, "flags", flags] + more.flatMap { [$0, $1] }).map(Reply.text))
+            (["name", name, "ip", host, "port", port, "flags", flags] + extraFields.flatMap { [$0, $1] }).map(
+                Reply.text))
     }
 
     /// Splits `host:port`. It removes the brackets around an IPv6 address, because clients expect a bare address.

@@ -11,19 +11,19 @@ enum ServerCommands {
 
     /// The `run_id`: 40 hexadecimal digits, different for each listener and start.
     static func runID(_ listener: Listener) -> String {
-        String(SHA256.hexadecimal(Array(String(listener.sender).utf8)).prefix(40))
+        String(SHA256.hexDigest(Array(String(listener.sender).utf8)).prefix(40))
     }
 
     /// The reply to ROLE. A listener that cannot reach a quorum presents itself as a replica without a master, which no
     /// health check or client accepts.
     static func role(_ listener: Listener) -> Reply {
-        guard listener.isCutOff else { return .array([.text("master"), .integer(0), .array([])]) }
+        guard listener.isCutOffFromQuorum else { return .array([.text("master"), .integer(0), .array([])]) }
         return .array([.text("slave"), .text(""), .integer(0), .text("connect"), .integer(-1)])
     }
 
     /// Throws if the listener cannot reach a quorum. This makes PING fail.
     static func requireQuorum(_ listener: Listener) throws(CommandError) {
-        guard listener.isCutOff else { return }
+        guard listener.isCutOffFromQuorum else { return }
         throw CommandError(
             code: "LOADING", "this node cannot reach a quorum of the database's replicas; use another node")
     }
@@ -35,7 +35,7 @@ enum ServerCommands {
             throw CommandError("timeout is negative")
         }
         return .deferred { finish in
-            listener.acknowledgingFollowers { count in
+            listener.countAcknowledgingFollowers { count in
                 let reply = arguments.count == 3 ? Reply.count(count) : .array([.integer(1), .count(count)])
                 finish(reply.encoded(as: version))
             }

@@ -20,7 +20,7 @@ final class Session {
     /// Whether the connection closes after the replies to the commands so far.
     var hasQuit = false
     private(set) var transaction = TransactionState()
-    private(set) var topics: SubscriptionState
+    private(set) var subscriptions: SubscriptionState
     private(set) var activity = SessionActivity()
     var labels = ClientLabels()
     var replyMode = ReplyMode.on
@@ -34,8 +34,9 @@ final class Session {
         createdAt = listener.now
         address = connection.address
         credentials = Credentials(
-            access: listener.access, prefix: listener.layout.prefix, readers: listener.metrics.readOnlyConnections)
-        topics = SubscriptionState(client: listener.client, subscriber: connection)
+            access: listener.access, databasePrefix: listener.layout.prefix,
+            readOnlyConnectionLimit: listener.metrics.readOnlyConnections)
+        subscriptions = SubscriptionState(client: listener.client, subscriber: connection)
     }
 
     var isAuthenticated: Bool { credentials.grant != nil }
@@ -44,23 +45,23 @@ final class Session {
     var user: String { credentials.user }
     var readOnlyToken: String? { credentials.readOnlyToken }
     var identity: ClientIdentity { ClientIdentity(token: user, connection: id) }
-    var bufferBytes: Int { transaction.bytes + topics.bytes }
+    var bufferBytes: Int { transaction.bytes + subscriptions.bytes }
 
     func end() {
         // Release the transaction's memory now, because a write in progress keeps the session alive.
         transaction = TransactionState()
-        topics.removeAll()
-        credentials.end()
+        subscriptions.removeAll()
+        credentials.releasePermit()
     }
 
     /// Whether the command is a (P)SUBSCRIBE that would be rejected now, because too many subscription changes have not
     /// reached the leader yet. The connection delays such a command, because clients do not retry after that error.
-    func mustWait(_ arguments: [Bytes]) -> Bool {
+    func mustDelaySubscription(_ arguments: [Bytes]) -> Bool {
         // Checking the length first avoids the string comparison for most commands.
         guard 9...10 ~= arguments[0].count, ["subscribe", "psubscribe"].contains(arguments[0].keyword) else {
             return false
         }
-        return isAuthenticated && topics.isBacklogged(readOnlyToken: readOnlyToken)
+        return isAuthenticated && subscriptions.isBacklogged(readOnlyToken: readOnlyToken)
     }
 
     func handle(_ arguments: [Bytes]) -> Action {
@@ -70,10 +71,10 @@ final class Session {
         guard isSkipped || replyMode != .on else { return action }
         switch action {
         case .request(var request):
-            request.isSilent = true
+            request.suppressesReply = true
             return .request(request)
         // Subscription confirmations are push messages, which CLIENT REPLY does not turn off.
-        case .announcement: return action
+        case .subscriptionReport: return action
         case .reply, .deferred: return .reply([])
         }
     }
@@ -81,7 +82,7 @@ final class Session {
     private func dispatch(_ arguments: [Bytes]) -> Action {
         let call: Request.Call
         do {
-            call = try admit(arguments)
+            call = try resolveAndAuthorize(arguments)
         } catch {
             return reject(arguments, error)
         }
@@ -118,7 +119,7 @@ final class Session {
 
     // MARK: Dispatch
 
-    private func admit(_ arguments: [Bytes]) throws(CommandError) -> Request.Call {
+    private func resolveAndAuthorize(_ arguments: [Bytes]) throws(CommandError) -> Request.Call {
         let call = try Request.Call(arguments)
         let name = call.command.name
         guard let grant = credentials.grant else {
@@ -129,7 +130,7 @@ final class Session {
         }
         guard grant.rights >= .write || !call.command.flags.contains(.write) else { throw .noPermission(name) }
         guard
-            version == .resp3 || topics.count == 0 || name.hasSuffix("subscribe")
+            version == .resp3 || subscriptions.count == 0 || name.hasSuffix("subscribe")
                 || ["ping", "quit", "reset"].contains(name)
         else {
             throw CommandError(
@@ -158,13 +159,13 @@ final class Session {
     private func handleInTransaction(_ call: Request.Call) throws -> Action? {
         switch call.command.name {
         case "exec":
-            let body = try exchange(&transaction, with: TransactionState()).body { call in
+            let body = try exchange(&transaction, with: TransactionState()).makeRequestBody { call in
                 do {
                     if call.command.name == "config" { return try ConfigCommand.step(call.arguments, self, listener) }
                     guard call.command.name.hasSuffix("unsubscribe") else {
-                        return .responded(try respond(call).encoded(as: version))
+                        return .responded(try runLocally(call).encoded(as: version))
                     }
-                    let removal: Announcement = try topics.change(
+                    let removal: SubscriptionReport = try subscriptions.applyCommand(
                         call.arguments, version: version, readOnlyToken: readOnlyToken)
                     defer { removal.detach(with: listener.client) }
                     return .responded(removal.confirmations)
@@ -193,7 +194,7 @@ final class Session {
         switch name {
         case "exec", "discard": throw CommandError("\(name.uppercased()) without MULTI")
         case "multi": transaction.open()
-        case "watch": return request(.watch(try transaction.unwatched(arguments[1...], in: database)))
+        case "watch": return request(.watch(try transaction.unwatchedKeys(arguments[1...], in: database)))
         case "unwatch": transaction = TransactionState()
         case "select": database = try arguments[1].databaseNumber()
         case "auth": try credentials.authenticate(arguments[1...])
@@ -209,19 +210,20 @@ final class Session {
         case "echo": return reply(.bulk(arguments[1]))
         case "ping": return reply(try ping(arguments))
         case "subscribe", "psubscribe", "unsubscribe", "punsubscribe":
-            return .announcement(try topics.change(arguments, version: version, readOnlyToken: readOnlyToken))
+            return .subscriptionReport(
+                try subscriptions.applyCommand(arguments, version: version, readOnlyToken: readOnlyToken))
         case "wait", "waitaof": return try ServerCommands.wait(arguments, listener, version: version)
-        default: return call.command.handler == nil ? reply(try respond(call)) : request(.call(call))
+        default: return call.command.handler == nil ? reply(try runLocally(call)) : request(.call(call))
         }
         return reply(.ok)
     }
 
     /// Runs a command that the listener handles itself and that is also allowed in a transaction.
-    private func respond(_ call: Request.Call) throws -> Reply {
+    private func runLocally(_ call: Request.Call) throws -> Reply {
         switch call.command.name {
         case "client": try ClientCommand.run(call.arguments, self, listener)
         case "command": try CommandInfo.run(call.arguments)
-        case "info": InfoCommand(call.arguments, self, listener).replyNow()
+        case "info": InfoCommand(call.arguments, self, listener).replyWithCachedCounts()
         case "role": ServerCommands.role(listener)
         case "sentinel": try SentinelCommand.run(call.arguments, listener)
         case "slowlog": try listener.slowLog.run(call.arguments, readOnlyToken: readOnlyToken)
@@ -245,32 +247,32 @@ final class Session {
         guard arguments.count <= 2 else { throw CommandError.arity("ping") }
         try ServerCommands.requireQuorum(listener)
         let text = arguments.count == 2 ? arguments[1] : nil
-        if version == .resp2, topics.count > 0 { return .array([.text("pong"), .bulk(text ?? [])]) }
+        if version == .resp2, subscriptions.count > 0 { return .array([.text("pong"), .bulk(text ?? [])]) }
         return text.map(Reply.bulk) ?? .simple("PONG")
     }
 
     private func reset() -> Action {
-        topics.removeAll()
+        subscriptions.removeAll()
         (database, version, transaction, labels.name, replyMode) = (0, .resp2, TransactionState(), nil, .on)
         credentials.logOut()
         return reply(.simple("RESET"))
     }
 
     private func hello(_ arguments: [Bytes]) throws -> Reply {
-        var (rest, wanted, name) = (arguments.dropFirst(), version, labels.name)
+        var (rest, requestedVersion, name) = (arguments.dropFirst(), version, labels.name)
         if let first = rest.popFirst() {
             let number = try first.integer(or: CommandError("Protocol version is not an integer or out of range"))
-            guard let known = UInt8(exactly: number).flatMap(ProtocolVersion.init) else {
+            guard let supportedVersion = UInt8(exactly: number).flatMap(ProtocolVersion.init) else {
                 throw CommandError(code: "NOPROTO", "unsupported protocol version")
             }
-            wanted = known
+            requestedVersion = supportedVersion
         }
         while let option = rest.popFirst() {
             switch option.keyword {
             case "auth" where rest.count >= 2:
                 try credentials.authenticate(rest.prefix(2))
                 rest.removeFirst(2)
-            case "setname" where !rest.isEmpty: name = try ClientLabels.checked(rest.removeFirst(), "Client names")
+            case "setname" where !rest.isEmpty: name = try ClientLabels.validated(rest.removeFirst(), "Client names")
             default: throw CommandError("Syntax error in HELLO option '\(option.excerpt)'")
             }
         }
@@ -278,11 +280,11 @@ final class Session {
             throw CommandError(
                 code: "NOAUTH", "HELLO needs a token here; send HELLO 3 AUTH default TOKEN, or AUTH first")
         }
-        (version, labels.name) = (wanted, name)
+        (version, labels.name) = (requestedVersion, name)
         return .map([
             .text("server"), .text("redis"), .text("version"), .text(ServerCommands.redisVersion),
             .text("proto"), .count(Int(version.rawValue)), .text("id"), .count(id), .text("mode"), .text("standalone"),
-            .text("role"), .text(listener.isCutOff ? "replica" : "master"), .text("modules"), .array([]),
+            .text("role"), .text(listener.isCutOffFromQuorum ? "replica" : "master"), .text("modules"), .array([]),
         ])
     }
 }

@@ -8,35 +8,35 @@ struct SessionActivity {
         "auth", "hello", "info", "ping", "psubscribe", "punsubscribe", "role", "sentinel", "subscribe", "unsubscribe",
     ]
 
-    private static let containerCommands: Set<String> = [
+    private static let commandsWithSubcommands: Set<String> = [
         "client", "command", "config", "memory", "pubsub", "script", "sentinel", "slowlog", "xgroup", "xinfo",
     ]
 
-    private var lastName: String = "NULL"
+    private var lastCommandName: String = "NULL"
     /// The last command's second argument, if it may be a subcommand.
     private var lastSubcommand: Bytes?
     private var hasListedMasters: Bool = false
-    private var hasUsedDatabase: Bool = false
+    private var hasSentNonSentinelCommand: Bool = false
 
     /// Whether the client treats this listener as a Sentinel, so that INFO reports `redis_mode:sentinel`.
     /// StackExchange.Redis requires that mode from a Sentinel and must not get it from a master, but a listener serves
     /// both roles on the same port.
-    var isSentinelClient: Bool { hasListedMasters && !hasUsedDatabase }
+    var isSentinelClient: Bool { hasListedMasters && !hasSentNonSentinelCommand }
 
     /// The name of the last command, such as `get` or `client|list`.
     var lastCommand: String {
-        guard Self.containerCommands.contains(lastName), let word = lastSubcommand?.keyword,
+        guard Self.commandsWithSubcommands.contains(lastCommandName), let word = lastSubcommand?.keyword,
             word.utf8.allSatisfy({ (0x61...0x7A).contains($0) || $0 == UInt8(ascii: "-") })
-        else { return lastName }
-        return "\(lastName)|\(word)"
+        else { return lastCommandName }
+        return "\(lastCommandName)|\(word)"
     }
 
     mutating func note(_ call: Request.Call) {
         let name: String = call.command.name
         let mayHaveSubcommand: Bool = call.command.arity < 0 && call.arguments.count > 1 && call.arguments[1].count < 32
-        (lastName, lastSubcommand) = (name, mayHaveSubcommand ? call.arguments[1] : nil)
-        guard !hasUsedDatabase else { return }
-        hasUsedDatabase = !Self.sentinelCommands.contains(name)
+        (lastCommandName, lastSubcommand) = (name, mayHaveSubcommand ? call.arguments[1] : nil)
+        guard !hasSentNonSentinelCommand else { return }
+        hasSentNonSentinelCommand = !Self.sentinelCommands.contains(name)
         if name == "sentinel", call.arguments[1].keyword == "masters" { hasListedMasters = true }
     }
 }

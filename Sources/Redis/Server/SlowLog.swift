@@ -7,17 +7,17 @@ struct SlowLog {
     private struct Entry {
         let id: Int
         /// When the entry was logged, in seconds since 1970.
-        let time: UInt64
+        let loggedAt: UInt64
         let microseconds: UInt64
         let arguments: [Bytes]
         let address: String
-        let name: Bytes?
+        let clientName: Bytes?
         let readOnlyToken: String?
     }
 
     static let maximumLengthRange: ClosedRange<Int64> = 0...1_024
     private static let maximumArguments: Int = 32
-    private static let argumentBytes: Int = 128
+    private static let maximumArgumentBytes: Int = 128
     private static let help: [String] = [
         "SLOWLOG <subcommand> [<arg> ...]. Subcommands are:",
         "GET [<count>]", "    Return the newest <count> entries: 10 by default, or all for -1.",
@@ -27,7 +27,7 @@ struct SlowLog {
     ]
 
     /// The minimum duration to log, in microseconds. A negative value turns the log off.
-    var threshold: Int64 = 10_000
+    var thresholdMicroseconds: Int64 = 10_000
     var maximumLength: Int = 128 {
         didSet { (entries, readOnlyEntries) = (entries.suffix(maximumLength), readOnlyEntries.suffix(maximumLength)) }
     }
@@ -37,19 +37,23 @@ struct SlowLog {
     private var readOnlyEntries: ArraySlice<Entry> = []
     private var nextID: Int = 0
 
-    func isSlow(microseconds: UInt64) -> Bool { threshold >= 0 && microseconds >= UInt64(threshold) }
+    func isSlow(microseconds: UInt64) -> Bool {
+        thresholdMicroseconds >= 0 && microseconds >= UInt64(thresholdMicroseconds)
+    }
 
     /// Logs requests that ran together. Pipelined requests get their replies together, so they get one entry, which
     /// shows the request most likely to be slow.
     mutating func add(_ requests: ArraySlice<Request>, microseconds: UInt64, wall: UInt64, from session: Session) {
-        guard let request = requests.first(where: Self.mayBeLong) ?? requests.first else { return }
+        guard let request = requests.first(where: Self.mayBeSlow) ?? requests.first else { return }
         let arguments: [Bytes] =
             if case .call(let call) = request.body { Self.shortened(call.arguments) } else {
                 [Array((request.commandName ?? "").utf8)]
             }
         let entry: Entry = Entry(
-            id: nextID, time: wall / 1_000, microseconds: microseconds, arguments: arguments, address: session.address,
-            name: session.labels.name, readOnlyToken: request.isWritePermitted ? nil : session.readOnlyToken ?? "")
+            id: nextID, loggedAt: wall / 1_000, microseconds: microseconds, arguments: arguments,
+            address: session.address,
+            clientName: session.labels.name, readOnlyToken: request.isWritePermitted ? nil : session.readOnlyToken ?? ""
+        )
         nextID += 1
         if request.isWritePermitted {
             Self.append(entry, to: &entries, limit: maximumLength)
@@ -84,16 +88,16 @@ struct SlowLog {
         if log.count > limit { log.removeFirst() }
     }
 
-    private static func mayBeLong(_ request: Request) -> Bool {
+    private static func mayBeSlow(_ request: Request) -> Bool {
         guard case .call(let call) = request.body else { return true }
-        return call.command.flags.contains(.long) || call.arguments.count > maximumArguments
+        return call.command.flags.contains(.longRunning) || call.arguments.count > maximumArguments
     }
 
     private static func shortened(_ arguments: [Bytes]) -> [Bytes] {
         let count: Int = arguments.count > maximumArguments ? maximumArguments - 1 : arguments.count
         let shown: [Bytes] = arguments.prefix(count).map {
-            guard $0.count > argumentBytes else { return $0 }
-            return Array($0.prefix(argumentBytes)) + "... (\($0.count - argumentBytes) more bytes)".utf8
+            guard $0.count > maximumArgumentBytes else { return $0 }
+            return Array($0.prefix(maximumArgumentBytes)) + "... (\($0.count - maximumArgumentBytes) more bytes)".utf8
         }
         return count == arguments.count
             ? shown : shown + [Array("... (\(arguments.count - count) more arguments)".utf8)]
@@ -101,8 +105,8 @@ struct SlowLog {
 
     private static func describe(_ entry: Entry) -> Reply {
         .array([
-            .count(entry.id), .integer(Int64(clamping: entry.time)), .integer(Int64(clamping: entry.microseconds)),
-            .array(entry.arguments.map(Reply.bulk)), .text(entry.address), .bulk(entry.name ?? []),
+            .count(entry.id), .integer(Int64(clamping: entry.loggedAt)), .integer(Int64(clamping: entry.microseconds)),
+            .array(entry.arguments.map(Reply.bulk)), .text(entry.address), .bulk(entry.clientName ?? []),
         ])
     }
 }

@@ -3,8 +3,8 @@ import KVRedisExecutor
 
 /// The topics (channels and patterns) to which one connection is subscribed.
 struct SubscriptionState {
-    private static let backlogged: CommandError = CommandError(
-        "more than \(ListenerLimits.abandonedBytes) bytes of subscription changes are waiting for the leader; retry later"
+    private static let backlogError: CommandError = CommandError(
+        "more than \(ListenerLimits.maximumAbandonedBytes) bytes of subscription changes are waiting for the leader; retry later"
     )
 
     private let client: DatabaseClient
@@ -12,7 +12,7 @@ struct SubscriptionState {
     /// The subscribed topics, each with its position in the order of subscription and the quota that it was charged to.
     /// The quota is stored because a client can change its token while it is subscribed.
     private var topics: [Topic: (sequence: Int, quota: SubscriptionQuota)] = [:]
-    private var sequence = 0
+    private var lastSequence = 0
     private(set) var bytes = 0
     private(set) var patternCount: Int = 0
 
@@ -26,18 +26,19 @@ struct SubscriptionState {
     /// Whether so many subscription changes have not reached the leader yet that no topics may be added.
     func isBacklogged(readOnlyToken: String?) -> Bool {
         let quota: SubscriptionQuota = client.subscriptions.quota(ofReadOnly: readOnlyToken)
-        return quota.abandonedBytes + client.backlogBytes > ListenerLimits.abandonedBytes
+        return quota.abandonedBytes + client.backlogBytes > ListenerLimits.maximumAbandonedBytes
     }
 
     /// Handles (P)SUBSCRIBE and (P)UNSUBSCRIBE.
-    mutating func change(_ arguments: [Bytes], version: ProtocolVersion, readOnlyToken: String?) throws -> Announcement
+    mutating func applyCommand(_ arguments: [Bytes], version: ProtocolVersion, readOnlyToken: String?) throws
+        -> SubscriptionReport
     {
         let name = arguments[0].keyword
         let (isPattern, isAdding) = (name.hasPrefix("p"), !name.hasSuffix("unsubscribe"))
         var names: ArraySlice<Bytes> = arguments.dropFirst()
         let quota = client.subscriptions.quota(ofReadOnly: readOnlyToken)
         if isAdding {
-            guard !isBacklogged(readOnlyToken: readOnlyToken) else { throw Self.backlogged }
+            guard !isBacklogged(readOnlyToken: readOnlyToken) else { throw Self.backlogError }
             // Check lazily, so that a command far beyond the quota fails early.
             try quota.check(names.lazy.map { Topic($0, isPattern: isPattern) }.filter { [topics] in topics[$0] == nil })
         }
@@ -48,42 +49,42 @@ struct SubscriptionState {
         }
         guard !names.isEmpty else {
             let confirmation: Bytes = Reply.push([.text(name), .null, .count(count)]).encoded(as: version)
-            return Announcement(.removal, of: [], quota: quota, confirmations: confirmation)
+            return SubscriptionReport(.removal, of: [], quota: quota, confirmations: confirmation)
         }
         // There may be a million confirmations, so they are written without allocating a reply for each.
-        var (head, confirmations, changed): (Bytes, Bytes, [Topic]) = ([], [], [])
-        head.appendHeader(version == .resp3 ? ">" : "*", 3)
-        Reply.text(name).write(to: &head, as: version)
-        confirmations.reserveCapacity(names.reduce(0) { $0 + head.count + $1.count + 20 })
+        var (confirmationPrefix, confirmations, changed): (Bytes, Bytes, [Topic]) = ([], [], [])
+        confirmationPrefix.appendHeader(version == .resp3 ? ">" : "*", 3)
+        Reply.text(name).write(to: &confirmationPrefix, as: version)
+        confirmations.reserveCapacity(names.reduce(0) { $0 + confirmationPrefix.count + $1.count + 20 })
         for name in names {
             if isAdding || !topics.isEmpty, case let topic = Topic(name, isPattern: isPattern),
                 isAdding ? add(topic, to: quota) : remove(topic)
             {
                 changed.append(topic)
             }
-            confirmations += head
+            confirmations += confirmationPrefix
             Reply.bulk(name).write(to: &confirmations, as: version)
             confirmations.appendHeader(":", Int64(count))
         }
         // A read-only token must not be able to delay writes.
-        let kind: Announcement.Kind = isAdding ? .addition(precedesWrites: readOnlyToken == nil) : .removal
-        return Announcement(kind, of: changed, quota: quota, confirmations: confirmations)
+        let kind: SubscriptionReport.Kind = isAdding ? .addition(precedesWrites: readOnlyToken == nil) : .removal
+        return SubscriptionReport(kind, of: changed, quota: quota, confirmations: confirmations)
     }
 
     mutating func removeAll() {
         guard let quota = topics.first?.value.quota else { return }
         let all = Array(topics.keys)
         for topic in all { _ = remove(topic) }
-        Announcement(.removal, of: all, quota: quota, confirmations: []).detach(with: client)
+        SubscriptionReport(.removal, of: all, quota: quota, confirmations: []).detach(with: client)
     }
 
     private mutating func add(_ topic: Topic, to quota: SubscriptionQuota) -> Bool {
         guard topics[topic] == nil else { return false }
-        sequence += 1
-        topics[topic] = (sequence, quota)
+        lastSequence += 1
+        topics[topic] = (lastSequence, quota)
         quota.add(topic)
         if topic.isPattern { patternCount += 1 }
-        bytes += topic.bytes
+        bytes += topic.memoryBytes
         client.subscriptions.add(subscriber, to: topic)
         return true
     }
@@ -92,7 +93,7 @@ struct SubscriptionState {
         guard let removed = topics.removeValue(forKey: topic) else { return false }
         removed.quota.remove(topic)
         if topic.isPattern { patternCount -= 1 }
-        bytes -= topic.bytes
+        bytes -= topic.memoryBytes
         client.subscriptions.remove(subscriber, from: topic)
         return true
     }

@@ -14,7 +14,7 @@ struct TransactionState {
     private var callBytes = 0
     private var hasFailed = false
     private var watches: [Request.Watch] = []
-    private var watched: Set<WatchedKey> = []
+    private var watchedKeys: Set<WatchedKey> = []
     private var watchBytes = 0
     /// Whether a WATCH has failed. A client may ignore that error, and its transaction must not then run
     /// unconditionally.
@@ -31,10 +31,10 @@ struct TransactionState {
     mutating func queue(_ call: Request.Call) throws {
         guard !hasFailed else { return }
         callBytes += call.bytes
-        guard calls.count < ListenerLimits.queuedCommands, callBytes <= ListenerLimits.queuedBytes else {
+        guard calls.count < ListenerLimits.maximumQueuedCommands, callBytes <= ListenerLimits.maximumQueuedBytes else {
             fail()
             throw CommandError(
-                "a transaction is limited to \(ListenerLimits.queuedCommands) commands and \(ListenerLimits.queuedBytes) bytes"
+                "a transaction is limited to \(ListenerLimits.maximumQueuedCommands) commands and \(ListenerLimits.maximumQueuedBytes) bytes"
             )
         }
         calls.append(call)
@@ -42,22 +42,25 @@ struct TransactionState {
 
     /// Returns the keys that are not watched yet, because watching a key again must not hide an earlier change to it.
     /// If these keys would exceed the limits, marks the WATCH as failed and throws.
-    mutating func unwatched(_ keys: ArraySlice<Bytes>, in database: Int) throws -> [Bytes] {
+    mutating func unwatchedKeys(_ keys: ArraySlice<Bytes>, in database: Int) throws -> [Bytes] {
         var seen: Set<Bytes> = []
-        let new = keys.filter { !watched.contains(WatchedKey(database: database, key: $0)) && seen.insert($0).inserted }
-        guard watches.count + new.count <= ListenerLimits.watchedKeys,
-            new.reduce(watchBytes, { $0 + $1.count }) <= ListenerLimits.watchedBytes
+        let new = keys.filter {
+            !watchedKeys.contains(WatchedKey(database: database, key: $0)) && seen.insert($0).inserted
+        }
+        guard watches.count + new.count <= ListenerLimits.maximumWatchedKeys,
+            new.reduce(watchBytes, { $0 + $1.count }) <= ListenerLimits.maximumWatchedBytes
         else {
             failWatch()
             throw CommandError(
-                "WATCH is limited to \(ListenerLimits.watchedKeys) keys and \(ListenerLimits.watchedBytes) bytes")
+                "WATCH is limited to \(ListenerLimits.maximumWatchedKeys) keys and \(ListenerLimits.maximumWatchedBytes) bytes"
+            )
         }
         return new
     }
 
     mutating func watch(_ keys: [Bytes], _ versions: [Version?], in database: Int) {
         for (key, version) in zip(keys, versions) {
-            watched.insert(WatchedKey(database: database, key: key))
+            watchedKeys.insert(WatchedKey(database: database, key: key))
             watches.append(Request.Watch(database: database, key: key, version: version))
             watchBytes += key.count
         }
@@ -65,7 +68,7 @@ struct TransactionState {
 
     /// The request body for EXEC; `nil` if a WATCH has failed.
     /// - Parameter respond: returns the step for a command that the listener handles.
-    func body(respond: (Request.Call) -> Request.Step) throws -> Request.Body? {
+    func makeRequestBody(respond: (Request.Call) -> Request.Step) throws -> Request.Body? {
         guard !hasFailed else {
             throw CommandError(code: "EXECABORT", "Transaction discarded because of previous errors.")
         }
@@ -78,9 +81,10 @@ struct TransactionState {
             case .responded(let reply): bytes += reply.count
             case .call(let call): bytes += call.bytes
             }
-            guard bytes <= ListenerLimits.queuedBytes else {
+            guard bytes <= ListenerLimits.maximumQueuedBytes else {
                 throw CommandError(
-                    code: "EXECABORT", "Transaction discarded because it exceeds \(ListenerLimits.queuedBytes) bytes")
+                    code: "EXECABORT",
+                    "Transaction discarded because it exceeds \(ListenerLimits.maximumQueuedBytes) bytes")
             }
             return step
         }

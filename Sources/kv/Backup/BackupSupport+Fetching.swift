@@ -11,9 +11,9 @@ extension BackupSupport {
         } _: {
             let support: BackupSupport
             do throws(CommandFailure) {
-                support = try await client.document("/backup", as: BackupSupport.self)
+                support = try await client.fetchDocument("/backup", as: BackupSupport.self)
             } catch {
-                guard error.status == 404 else { throw error }
+                guard error.httpStatus == 404 else { throw error }
                 return nil
             }
             guard 1...Slot.count ~= support.partitions else {

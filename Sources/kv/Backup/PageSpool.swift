@@ -8,26 +8,26 @@ import KVSnapshot
 /// Pages that were written to a pipe cannot be retracted if the scan has to restart, and a slow pipe must not delay the
 /// scan.
 final class PageSpool {
-    private static let memoryLimit = 32 << 20
+    private static let memoryLimitBytes = 32 << 20
 
     private let directory: String
-    private var pages: [[UInt8]] = []
-    private var bytes = 0
+    private var pagesInMemory: [[UInt8]] = []
+    private var totalBytes = 0
     private var file: FileDescriptor?
-    private var lengthsInFile: [Int] = []
+    private var pageLengthsInFile: [Int] = []
 
     init(directory: String) { self.directory = directory }
 
     func append(_ page: [UInt8]) throws {
-        bytes += page.count
-        guard bytes > Self.memoryLimit else { return pages.append(page) }
+        totalBytes += page.count
+        guard totalBytes > Self.memoryLimitBytes else { return pagesInMemory.append(page) }
         do {
             file = try file ?? FileDescriptor(temporaryIn: directory)
             try file?.write(page)
         } catch {
             throw failure(error.reason)
         }
-        lengthsInFile.append(page.count)
+        pageLengthsInFile.append(page.count)
     }
 
     func write(to writer: inout SnapshotWriter) throws {
@@ -38,17 +38,17 @@ final class PageSpool {
                     let record = RedisRecord(ImportEntry(entry)), record.role == .root
                 else { continue }
                 Output.note(
-                    "warning: \(RedisRestore.title(record.database)) is being restored, so it is incomplete in this "
+                    "warning: \(RedisRestore.displayName(record.database)) is being restored, so it is incomplete in this "
                         + "snapshot; finish the restore and save again")
             }
         }
     }
 
     func replay(_ body: ([UInt8]) throws -> Void) throws {
-        for page in pages { try body(page) }
+        for page in pagesInMemory { try body(page) }
         guard let file else { return }
         do { try file.rewind() } catch { throw failure(error.reason) }
-        for length in lengthsInFile {
+        for length in pageLengthsInFile {
             let page: [UInt8]
             do { page = try file.read(upTo: length) } catch { throw failure(error.reason) }
             guard page.count == length else { throw failure("the file is truncated") }

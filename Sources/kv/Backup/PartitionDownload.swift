@@ -22,10 +22,10 @@ struct PartitionDownload {
         for _ in 0..<Self.maximumAttempts {
             if reportsRestarts, !cause.isEmpty { Output.note("restarting partition \(partition): \(cause)") }
             let spool = PageSpool(directory: temporaryDirectory)
-            let last = try await scan(partition, into: spool, progress: progress)
-            if last.state == .complete { return (spool, last.counter) }
+            let lastHeader = try await scan(partition, into: spool, progress: progress)
+            if lastHeader.state == .complete { return (spool, lastHeader.counter) }
             cause =
-                last.state == .overflowed
+                lastHeader.state == .overflowed
                 ? "its keys were overwritten faster than they were downloaded"
                 : "its leader changed or its scan was interrupted"
         }

@@ -22,7 +22,7 @@ struct SnapshotReport {
     /// Returns the warning for a failed report, or `nil` for releases before 0.4.0. Those releases lack the route, so
     /// they return 404, or 403 for the read-only token of a save.
     static func warning(for error: CommandFailure, action: String) -> String? {
-        if error.status == 404 || error.status == 403 && action == "save" { return nil }
+        if error.httpStatus == 404 || error.httpStatus == 403 && action == "save" { return nil }
         return "warning: cannot record this \(action) in the audit trail: \(error.message)"
     }
 }

@@ -9,9 +9,9 @@ import KVSecurity
 struct SnapshotTokens {
     /// How a restore treats the snapshot's tokens.
     enum Plan {
-        case nothing
+        case noAction
         /// The cluster uses tokens, but the snapshot has none.
-        case absent
+        case missingFromSnapshot
         case skip(reason: String)
         case fail(reason: String)
         case restore(TokenLedger, into: ClusterTokens, changes: String)
@@ -20,8 +20,8 @@ struct SnapshotTokens {
         /// - Returns: the problems that the restore would end with.
         func preview() -> [String] {
             switch self {
-            case .nothing: break
-            case .absent:
+            case .noAction: break
+            case .missingFromSnapshot:
                 Output.note(
                     "the snapshot has no tokens; in a new cluster, restore them with `kv security restore FILE`")
             case .skip(let reason): Output.note("the snapshot's tokens are not restored: \(reason)")
@@ -65,17 +65,19 @@ struct SnapshotTokens {
     }
 
     /// Decides how to treat the snapshot's tokens.
-    /// - Parameter choice: `true` for `--tokens`, `false` for `--no-tokens`, and `nil` for neither.
+    /// - Parameter tokensFlag: `true` for `--tokens`, `false` for `--no-tokens`, and `nil` for neither.
     /// - Throws: if `--tokens` cannot be honored.
-    func plan(_ saved: TokenLedger?, choice: Bool?) async throws(CommandFailure) -> Plan {
-        guard choice != false else { return .nothing }
+    func plan(_ saved: TokenLedger?, tokensFlag: Bool?) async throws(CommandFailure) -> Plan {
+        guard tokensFlag != false else { return .noAction }
         guard let saved else {
-            if choice == nil { return TargetOptions.variable("KV_TOKEN") == nil ? .nothing : .absent }
+            if tokensFlag == nil {
+                return TargetOptions.environmentVariable("KV_TOKEN") == nil ? .noAction : .missingFromSnapshot
+            }
             throw CommandFailure(.error, "the snapshot has no tokens; omit --tokens, or use `kv security restore`")
         }
         let plan: Plan
-        do { plan = try await compare(saved, isForced: choice == true) } catch { plan = .failure(error) }
-        if choice == true, case .skip(let reason) = plan {
+        do { plan = try await compare(saved, isForced: tokensFlag == true) } catch { plan = .failure(error) }
+        if tokensFlag == true, case .skip(let reason) = plan {
             throw CommandFailure(.error, "cannot restore the snapshot's tokens: \(reason)")
         }
         return plan
@@ -89,14 +91,15 @@ struct SnapshotTokens {
         guard isAdministrator else { return .skip(reason: "that needs an admin token") }
         let cluster = ClusterTokens(target)
         let current: TokenLedger
-        do { current = try await cluster.backup() } catch let failure as CommandFailure where failure.status == 404 {
+        do { current = try await cluster.backup() } catch let failure as CommandFailure where failure.httpStatus == 404
+        {
             return .skip(reason: "that needs release 0.3.0 or later on the controller")
         }
         guard isForced || !Self.fingerprints(of: saved).isDisjoint(with: Self.fingerprints(of: current)) else {
             return .skip(reason: "they belong to another cluster; to add them anyway, use --tokens")
         }
         let merged: TokenLedger = current.merging(saved)
-        guard merged.digest != current.digest else { return .nothing }
+        guard merged.digest != current.digest else { return .noAction }
         let (before, revoked) = (Set(current.tokens), Set(merged.revoked))
         let groups: [(String, [TokenLedger.Token])] = [
             ("add", merged.tokens.filter { !before.contains($0) }),
@@ -110,8 +113,9 @@ struct SnapshotTokens {
 
     /// Whether `KV_TOKEN` is an admin token; `nil` in a cluster without security.
     private func isAdministrator() async throws -> Bool? {
-        guard TargetOptions.variable("KV_TOKEN") != nil else { return nil }
-        let grant: GrantDocument = try await target.client().document("/whoami", as: GrantDocument.self)
+        guard TargetOptions.environmentVariable("KV_TOKEN") != nil else { return nil }
+        let grant: PermissionsDocument = try await target.client().fetchDocument(
+            "/whoami", as: PermissionsDocument.self)
         return grant.name.isEmpty ? nil : grant.rights == Grant.Rights.admin.rawValue
     }
 

@@ -9,22 +9,22 @@ enum CertificateDates {
     private static let timeout: TimeAmount = .seconds(2)
 
     /// Returns a message with the cause and the fix, or `nil` if no certificate is known to have expired.
-    /// - Parameter authority: the path of the CA certificates that the client trusts.
-    static func problem(at url: String, authority: String?) async -> String? {
+    /// - Parameter caPath: the path of the CA certificates that the client trusts.
+    static func expiryMessage(at url: String, caPath: String?) async -> String? {
         // The certificates only add detail to an error that is reported anyway, so failures to read them are ignored.
-        let authorities: [NIOSSLCertificate] = authority.flatMap { try? NIOSSLCertificate.fromPEMFile($0) } ?? []
+        let caCertificates: [NIOSSLCertificate] = caPath.flatMap { try? NIOSSLCertificate.fromPEMFile($0) } ?? []
         let server: NIOSSLCertificate? = try? await certificate(at: url)
-        return problem(
-            serverExpiry: server?.notValidAfter, authorityExpiry: authorities.map(\.notValidAfter).max(), now: time(nil)
+        return expiryMessage(
+            serverExpiry: server?.notValidAfter, caExpiry: caCertificates.map(\.notValidAfter).max(), now: time(nil)
         )
     }
 
     /// Builds the message from the expiry times, which are in seconds since 1970.
-    static func problem(serverExpiry: Int?, authorityExpiry: Int?, now: Int) -> String? {
+    static func expiryMessage(serverExpiry: Int?, caExpiry: Int?, now: Int) -> String? {
         func date(_ time: Int) -> String { Date(timeIntervalSince1970: Double(time)).ISO8601Format() }
-        if let authorityExpiry, authorityExpiry <= now {
+        if let caExpiry, caExpiry <= now {
             return
-                "the CA certificate in KV_CA expired at \(date(authorityExpiry)). Set KV_CA to the cluster's current "
+                "the CA certificate in KV_CA expired at \(date(caExpiry)). Set KV_CA to the cluster's current "
                 + "ca.crt, or replace the cluster's CA"
         }
         guard let serverExpiry, serverExpiry <= now else { return nil }

@@ -31,10 +31,10 @@ struct TargetOptions: ParsableArguments {
     var requestedTimeout: DurationArgument<Milliseconds>?
 
     /// The request timeout in milliseconds.
-    var timeout: Int { requestedTimeout?.milliseconds ?? 5_000 }
+    var timeoutMilliseconds: Int { requestedTimeout?.milliseconds ?? 5_000 }
 
     func validate() throws {
-        guard 1...60_000 ~= timeout else { throw ValidationError("--timeout must be between 1ms and 60s") }
+        guard 1...60_000 ~= timeoutMilliseconds else { throw ValidationError("--timeout must be between 1ms and 60s") }
         guard (urls?.count ?? 0) <= Self.maximumEndpoints else {
             throw ValidationError("--url and KV_URL accept at most \(Self.maximumEndpoints) endpoints")
         }
@@ -42,7 +42,7 @@ struct TargetOptions: ParsableArguments {
 
     /// The endpoints from `--url` or `KV_URL`; `nil` if neither is set. The array is never empty.
     var urls: [String]? {
-        guard let list = url ?? Self.variable("KV_URL") else { return nil }
+        guard let list = url ?? Self.environmentVariable("KV_URL") else { return nil }
         // Environment files often leave quotes around the whole list.
         let urls = list.split(separator: ",").map { $0.trimmingWhitespace(and: ["\"", "'"]) }.filter { !$0.isEmpty }
         // An empty --url must be reported as invalid, not select the default cluster.
@@ -56,20 +56,20 @@ struct TargetOptions: ParsableArguments {
     func controller() -> CommandClient { client(to: .controller) }
 
     /// One controller client for each endpoint that the user specified.
-    func eachController() -> [CommandClient] {
+    func controllerClients() -> [CommandClient] {
         urls?.map { CommandClient([endpoint($0)], to: .controller) } ?? [controller()]
     }
 
     /// The client-side timeout. It is slightly longer than the server's, because the server can report the outcome more
     /// precisely.
-    var clientTimeout: Duration { .milliseconds(timeout + 3_000) }
+    var clientTimeout: Duration { .milliseconds(timeoutMilliseconds + 3_000) }
 
     private func endpoint(_ url: String) -> Endpoint { Endpoint(url: url, timeout: clientTimeout) }
 
     /// The endpoints that the user specified, or else the endpoints of the default local cluster.
     var endpoints: [Endpoint] {
         // The default local cluster has no tokens, and a token must not be sent to a guessed port.
-        let triesNodes = Self.variable("KV_TOKEN") == nil
+        let triesNodes = Self.environmentVariable("KV_TOKEN") == nil
         return (urls ?? [Self.defaultURL] + (triesNodes ? Self.defaultNodeURLs : [])).map(endpoint)
     }
 
@@ -79,7 +79,7 @@ struct TargetOptions: ParsableArguments {
 
     /// Returns an environment variable, or `nil` if it is unset or empty. Avoids `ProcessInfo`, which converts the
     /// whole environment on each call.
-    static func variable(_ name: String) -> String? {
+    static func environmentVariable(_ name: String) -> String? {
         guard let value = getenv(name), value.pointee != 0 else { return nil }
         return String(cString: value)
     }
@@ -87,7 +87,7 @@ struct TargetOptions: ParsableArguments {
     /// The request target (path and query) of an operation on `key`.
     func target(_ key: String, suffix: String = "", _ parameters: [(String, String?)] = []) throws -> String {
         guard !key.isEmpty else { throw ValidationError("the key is empty; keys must be 1 to 480 bytes long") }
-        return query("/kv/\(key.percentEncoded)\(suffix)", [("timeout", String(timeout))] + parameters)
+        return query("/kv/\(key.percentEncoded)\(suffix)", [("timeout", String(timeoutMilliseconds))] + parameters)
     }
 
     /// Appends the parameters that have a value to `path`.

@@ -8,10 +8,12 @@ import KVSecurity
 enum ClientSecurity {
     /// The transport with the credentials from `KV_CA` and `KV_TOKEN`. Tokens are not accepted as arguments, because
     /// other users of the machine can see arguments.
-    static let environment = Result<Transport, CommandFailure> { () throws(CommandFailure) in
+    static let transportFromEnvironment = Result<Transport, CommandFailure> { () throws(CommandFailure) in
         // A secret from a file often ends with the file's newline.
         func value(_ name: String) -> String? {
-            TargetOptions.variable(name).map { $0.trimming(where: \.isNewline) }.flatMap { $0.isEmpty ? nil : $0 }
+            TargetOptions.environmentVariable(name).map { $0.trimming(where: \.isNewline) }.flatMap {
+                $0.isEmpty ? nil : $0
+            }
         }
         do throws(StoreError) {
             return Transport(try Access(token: value("KV_TOKEN"), authority: value("KV_CA")), traces: false)
@@ -21,7 +23,7 @@ enum ClientSecurity {
     }
 
     /// Returns the transport for a process that belongs to `cluster`. It uses the cluster's certificates and no token.
-    static func member(of cluster: ServerSecurity) -> Transport {
+    static func transport(forMemberOf cluster: ServerSecurity) -> Transport {
         Transport(Access(tlsSettings: cluster.certificates?.client, token: nil))
     }
 }

@@ -19,7 +19,7 @@ final class CommandClient: Sendable {
     private struct State {
         var selection: Selection?
         /// Indices into `endpoints`, with the most recently failed endpoint last.
-        var order: [Int]
+        var endpointOrder: [Int]
     }
 
     private let endpoints: [Endpoint]
@@ -36,8 +36,8 @@ final class CommandClient: Sendable {
         timeout = endpoints[0].timeout
         probe = EndpointProbe(
             destination: destination, hasAlternatives: endpoints.count > 1,
-            defaultController: areDefaults ? endpoints[0].url : nil)
-        state = Mutex(State(order: Array(endpoints.indices)))
+            defaultControllerURL: areDefaults ? endpoints[0].url : nil)
+        state = Mutex(State(endpointOrder: Array(endpoints.indices)))
     }
 
     /// The server that receives the next request.
@@ -47,7 +47,7 @@ final class CommandClient: Sendable {
     func request(
         _ method: Transport.Method, _ target: String, headers: [(String, String)] = [], body: [UInt8]? = nil
     ) async throws(CommandFailure) -> ServerResponse {
-        if method == .get, probe.destination == .anyServer { return try await read(target, headers) }
+        if method == .get, probe.destination == .anyServer { return try await hedgedRead(target, headers) }
         return try await withFailover(isWrite: method != .get) { server async throws(CommandFailure) in
             try await server.request(method, target, headers: headers, body: body)
         }
@@ -67,32 +67,32 @@ final class CommandClient: Sendable {
     /// Returns the next event, or `nil` when the server has closed the stream.
     func next(_ events: inout EventStream) async throws(CommandFailure) -> EventParser.Event? {
         do throws(TransportFailure) { return try await events.next() } catch {
-            throw current.failure(error, isWrite: false)
+            throw currentServer.failure(error, isWrite: false)
         }
     }
 
     /// Returns a client for bulk writes, which sends each request to the key's leader. The endpoints that are not
     /// selected become its fallbacks. Guessed endpoints, and URLs with a path, are included only if they pass the
     /// probe.
-    func store() async throws(CommandFailure) -> StoreClient {
+    func makeStoreClient() async throws(CommandFailure) -> StoreClient {
         let selected = try await select(excluding: [])
-        guard endpoints.count > 1 else { return try selected.server.store(fallbacks: []) }
-        let others = await withTaskGroup(of: Result<Endpoint, CommandFailure>.self) { [probe] group in
+        guard endpoints.count > 1 else { return try selected.server.makeStoreClient(fallbacks: []) }
+        let fallbacks = await withTaskGroup(of: Result<Endpoint, CommandFailure>.self) { [probe] group in
             for (index, endpoint) in endpoints.enumerated() where index != selected.index {
-                guard probe.defaultController != nil || endpoint.hasPath || probe.destination != .anyServer else {
+                guard probe.defaultControllerURL != nil || endpoint.hasPath || probe.destination != .anyServer else {
                     group.addTask { .success(endpoint) }
                     continue
                 }
-                group.addTask { await probe.resolve(endpoint.limited(to: .seconds(1))) }
+                group.addTask { await probe.resolve(endpoint.limitingTimeout(to: .seconds(1))) }
             }
             var responding: [Endpoint] = []
             for await case .success(let endpoint) in group { responding.append(endpoint) }
             return responding
         }
-        return try selected.server.store(fallbacks: others)
+        return try selected.server.makeStoreClient(fallbacks: fallbacks)
     }
 
-    func document<Document: Decodable>(
+    func fetchDocument<Document: Decodable>(
         _ target: String, as type: Document.Type
     ) async throws(CommandFailure) -> Document {
         try decode(type, from: try await request(.get, target))
@@ -101,19 +101,19 @@ final class CommandClient: Sendable {
     func decode<Document: Decodable>(
         _ type: Document.Type, from response: ServerResponse
     ) throws(CommandFailure) -> Document {
-        try current.decode(type, from: response)
+        try currentServer.decode(type, from: response)
     }
 
-    private var current: Endpoint { state.locked { $0.selection?.server } ?? endpoints[0] }
+    private var currentServer: Endpoint { state.locked { $0.selection?.server } ?? endpoints[0] }
 
     private func select(excluding failed: [Int]) async throws(CommandFailure) -> Selection {
-        let known = state.locked { $0 }
-        if let selection = known.selection { return selection }
+        let currentState = state.locked { $0 }
+        if let selection = currentState.selection { return selection }
         // Report an invalid endpoint now. Otherwise, the error would appear only when the endpoints before it in the
         // list are down.
         for endpoint in endpoints { try endpoint.validate() }
         let selection: Selection = try await Race.first(
-            of: known.order.filter { !failed.contains($0) },
+            of: currentState.endpointOrder.filter { !failed.contains($0) },
             headStart: min(.milliseconds(250), timeout / (8 * endpoints.count))
         ) { [self] index in
             await probe.resolve(endpoints[index]).map { Selection(index: index, server: $0) }
@@ -122,8 +122,9 @@ final class CommandClient: Sendable {
         return selection
     }
 
+    /// Clears the selection, and moves the endpoint to the end of the order.
     private func demote(_ index: Int) {
-        state.locked { state in state = State(order: state.order.filter { $0 != index } + [index]) }
+        state.locked { state in state = State(endpointOrder: state.endpointOrder.filter { $0 != index } + [index]) }
     }
 
     /// Tries the endpoints one at a time. Each attempt gets the whole timeout, because cutting a write short would make
@@ -152,21 +153,24 @@ final class CommandClient: Sendable {
     }
 
     /// Sends a hedged read. A server can hang after its probe, so a slow read is also sent to the next endpoint.
-    private func read(_ target: String, _ headers: [(String, String)]) async throws(CommandFailure) -> ServerResponse {
+    private func hedgedRead(_ target: String, _ headers: [(String, String)]) async throws(CommandFailure)
+        -> ServerResponse
+    {
         let first = try await select(excluding: [])
         let deadline = ContinuousClock.now + timeout
-        let order = [first.index] + state.locked { $0.order }.filter { $0 != first.index }
+        let order = [first.index] + state.locked { $0.endpointOrder }.filter { $0 != first.index }
         let winner: (index: Int, result: Result<ServerResponse, CommandFailure>) = try await Race.first(
             of: order, headStart: timeout / max(4, order.count + 1)
         ) { [self] index in
             let endpoint = endpoints[index]
             if index != first.index,
-                case .failure(let failure) = await probe.resolve(endpoint.limited(to: deadline - .now))
+                case .failure(let failure) = await probe.resolve(endpoint.limitingTimeout(to: deadline - .now))
             {
                 return .failure(failure)
             }
             do throws(CommandFailure) {
-                let response = try await endpoint.limited(to: deadline - .now).request(.get, target, headers: headers)
+                let response = try await endpoint.limitingTimeout(to: deadline - .now).request(
+                    .get, target, headers: headers)
                 return .success((index, .success(response)))
             } catch {
                 // A permanent failure, such as an absent key, also wins the race.

@@ -28,7 +28,7 @@ extension Endpoint {
             return Endpoint.foreignResponseFailure(response, from: url, isWrite: isWrite)
         }
         var failure = Endpoint.failure(status: response.status, problem, isWrite: isWrite)
-        failure.status = response.status
+        failure.httpStatus = response.status
         failure.problemCode = problem.code
         failure.hadNoEffect = problem.outcome == "not_applied" && failure.code != .outcomeUnknown
         return failure
@@ -47,8 +47,8 @@ extension Endpoint {
         case 500 where isWrite && problem.outcome != "not_applied":
             return CommandFailure(.outcomeUnknown, message + "; the write may take effect now, later or never")
         case 503:
-            let isQuorum = noQuorumCodes.contains(problem.code ?? "")
-            return CommandFailure(isQuorum ? .noQuorum : .error, message, isTransient: true)
+            let isNoQuorum = noQuorumCodes.contains(problem.code ?? "")
+            return CommandFailure(isNoQuorum ? .noQuorum : .error, message, isTransient: true)
         case 504: return CommandFailure(isWrite ? .outcomeUnknown : .noQuorum, message, isTransient: true)
         // The disk is full, but space may be freed soon.
         case 507: return CommandFailure(.error, message, isTransient: true)
@@ -65,10 +65,10 @@ extension Endpoint {
     /// server. A write may still have reached the store, unless the status is 3xx or 4xx.
     static func foreignResponseFailure(_ response: ServerResponse, from url: String, isWrite: Bool) -> CommandFailure {
         let server = response.header("server")
-        let who = server.isEmpty ? "" : " (server: \(server))"
+        let serverNote = server.isEmpty ? "" : " (server: \(server))"
         let message =
             """
-            the response from \(url) (status \(response.status)) is not from a kv server\(who); check the URL \
+            the response from \(url) (status \(response.status)) is not from a kv server\(serverNote); check the URL \
             and any proxies
             """
         let isTransient = [502, 503, 504].contains(response.status)

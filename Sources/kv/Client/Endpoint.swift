@@ -18,7 +18,10 @@ struct Endpoint: Sendable {
     /// The transport, or the error from creating it. The first request throws that error.
     private let transport: Result<Transport, CommandFailure>
 
-    init(url: String, timeout: Duration, transport: Result<Transport, CommandFailure> = ClientSecurity.environment) {
+    init(
+        url: String, timeout: Duration,
+        transport: Result<Transport, CommandFailure> = ClientSecurity.transportFromEnvironment
+    ) {
         address = Result { () throws(CommandFailure) in
             do throws(StoreError) { return try ServerAddress(url) } catch {
                 throw CommandFailure(.error, error.message)
@@ -40,7 +43,7 @@ struct Endpoint: Sendable {
     /// Returns an endpoint for another server, with the same credentials and timeout.
     func sibling(at url: String) -> Endpoint { Endpoint(url: url, timeout: timeout, transport: transport) }
 
-    func limited(to timeout: Duration) -> Endpoint {
+    func limitingTimeout(to timeout: Duration) -> Endpoint {
         var endpoint = self
         endpoint.timeout = max(.milliseconds(1), timeout)
         return endpoint
@@ -54,7 +57,7 @@ struct Endpoint: Sendable {
     ///   without TLS.
     private func validatedConnection() throws(CommandFailure) -> (ServerAddress, Transport) {
         let (address, transport) = (try address.get(), try transport.get())
-        guard transport.access.mayBeSent(to: address) else {
+        guard transport.access.canSendTokenSafely(to: address) else {
             throw CommandFailure(
                 .error,
                 "cannot send KV_TOKEN to \(url) in clear text; use https:// with KV_CA, or unset KV_TOKEN if the "
@@ -75,13 +78,13 @@ struct Endpoint: Sendable {
                 method, target, to: address, headers: headers + Transport.headers(clusterID: clusterID), body: body,
                 within: timeout)
         } catch {
-            throw failure(error, isWrite: method != .get, expiry: await expiredCertificate(after: error))
+            throw failure(error, isWrite: method != .get, expiry: await certificateExpiryMessage(after: error))
         }
     }
 
-    private func expiredCertificate(after transportFailure: TransportFailure) async -> String? {
+    private func certificateExpiryMessage(after transportFailure: TransportFailure) async -> String? {
         guard transportFailure.isUntrusted else { return nil }
-        return await CertificateDates.problem(at: url, authority: TargetOptions.variable("KV_CA"))
+        return await CertificateDates.expiryMessage(at: url, caPath: TargetOptions.environmentVariable("KV_CA"))
     }
 
     /// Like `send`, but requires a status below 300.
@@ -110,7 +113,7 @@ struct Endpoint: Sendable {
                 target, from: address, headers: Transport.headers(clusterID: clusterID), after: id,
                 heartbeatSeconds: heartbeatSeconds, within: timeout)
         } catch {
-            throw failure(error, isWrite: false, expiry: await expiredCertificate(after: error))
+            throw failure(error, isWrite: false, expiry: await certificateExpiryMessage(after: error))
         }
         switch response {
         case .events(let events): return events
@@ -120,7 +123,7 @@ struct Endpoint: Sendable {
 
     /// A client for bulk operations on this address's whole cluster. Requests go directly to each key's leader, and
     /// writes that were not applied are retried until `timeout`.
-    func store(fallbacks: [Endpoint]) throws(CommandFailure) -> StoreClient {
+    func makeStoreClient(fallbacks: [Endpoint]) throws(CommandFailure) -> StoreClient {
         let (address, transport) = try validatedConnection()
         var addresses = [address]
         for fallback in fallbacks { addresses.append(try fallback.validatedConnection().0) }
@@ -128,7 +131,7 @@ struct Endpoint: Sendable {
     }
 
     /// Fetches and decodes the JSON document at `target`, which is a path and query.
-    func document<Document: Decodable>(
+    func fetchDocument<Document: Decodable>(
         _ target: String, as type: Document.Type
     ) async throws(CommandFailure) -> Document {
         try decode(type, from: try await request(.get, target))

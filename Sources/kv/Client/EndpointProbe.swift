@@ -21,7 +21,7 @@ struct EndpointProbe: Sendable {
     let hasAlternatives: Bool
     /// The default controller's URL, if the user gave no endpoints. Every other endpoint is then a guessed address, and
     /// is accepted only if it is a node of this controller.
-    let defaultController: String?
+    let defaultControllerURL: String?
 
     func resolve(_ endpoint: Endpoint) async -> Result<Endpoint, CommandFailure> {
         guard hasAlternatives || destination != .anyServer || endpoint.hasPath else { return .success(endpoint) }
@@ -34,15 +34,17 @@ struct EndpointProbe: Sendable {
         }
     }
 
-    private func isGuess(_ endpoint: Endpoint) -> Bool { defaultController != nil && endpoint.url != defaultController }
+    private func isGuess(_ endpoint: Endpoint) -> Bool {
+        defaultControllerURL != nil && endpoint.url != defaultControllerURL
+    }
 
     private func probe(_ endpoint: Endpoint) async throws(CommandFailure) -> Endpoint {
         var headers = [("accept", "application/json")]
         if destination == .anyServer { headers.append((ServerHealth.probeHeader, "true")) }
         let response = try await endpoint.send(.get, "/health", headers: headers)
-        let identity: ServerHealth
+        let health: ServerHealth
         do throws(CommandFailure) {
-            identity = try endpoint.decode(ServerHealth.self, from: response)
+            health = try endpoint.decode(ServerHealth.self, from: response)
         } catch {
             // If the URL ends in a path such as /kv, the probe has read a key named "health". With that URL, a put
             // would silently write the wrong key.
@@ -54,14 +56,14 @@ struct EndpointProbe: Sendable {
             if !hasAlternatives, response.status < 500, ProblemDocument(response.body)?.code == nil { return endpoint }
             throw endpoint.failure(response, isWrite: false)
         }
-        if isGuess(endpoint), identity.controller != defaultController,
-            try await !isInDefaultEmbeddedCluster(endpoint, identity)
+        if isGuess(endpoint), health.controller != defaultControllerURL,
+            try await !isInDefaultEmbeddedCluster(endpoint, health)
         {
             throw CommandFailure(.error, "\(endpoint.url) is not a node of the default cluster")
         }
-        guard let node = identity.node, destination != .node(node) else { return endpoint }
-        guard destination == .anyServer else { return try await controller(of: node, identity, at: endpoint) }
-        if response.status != 200 || identity.isInMinority, hasAlternatives {
+        guard let node = health.node, destination != .node(node) else { return endpoint }
+        guard destination == .anyServer else { return try await controller(of: node, health, at: endpoint) }
+        if response.status != 200 || health.isInMinority, hasAlternatives {
             await Race.sleepUnlessCancelled(Self.notReadyDelay)
         }
         return endpoint
@@ -70,15 +72,15 @@ struct EndpointProbe: Sendable {
     /// Whether the endpoint is a node of the default cluster with an embedded controller, where each node reports its
     /// own control port as the controller.
     private func isInDefaultEmbeddedCluster(
-        _ endpoint: Endpoint, _ identity: ServerHealth
+        _ endpoint: Endpoint, _ health: ServerHealth
     ) async throws(CommandFailure) -> Bool {
-        guard let url = identity.controller, url == TargetOptions.defaultControlURLs[endpoint.url] else {
+        guard let url = health.controller, url == TargetOptions.defaultControlURLs[endpoint.url] else {
             return false
         }
-        let port: Endpoint = endpoint.sibling(at: url)
-        let response: ServerResponse = try await port.send(
+        let controlEndpoint: Endpoint = endpoint.sibling(at: url)
+        let response: ServerResponse = try await controlEndpoint.send(
             .get, "/health", headers: [("accept", "application/json"), (ServerHealth.probeHeader, "true")])
-        return try port.decode(EmbeddedHealth.self, from: response).controllerNodes != nil
+        return try controlEndpoint.decode(EmbeddedHealth.self, from: response).controllerNodes != nil
     }
 
     private struct EmbeddedHealth: Decodable {
@@ -88,7 +90,7 @@ struct EndpointProbe: Sendable {
     }
 
     private func controller(
-        of node: String, _ identity: ServerHealth, at endpoint: Endpoint
+        of node: String, _ health: ServerHealth, at endpoint: Endpoint
     ) async throws(CommandFailure) -> Endpoint {
         func failure(_ cause: String, isTransient: Bool = false) -> CommandFailure {
             CommandFailure(
@@ -96,24 +98,24 @@ struct EndpointProbe: Sendable {
                 "cannot reach the controller through the node \(node) (\(endpoint.url)): \(cause). "
                     + "Check that the controller is running, and set --url to its address", isTransient: isTransient)
         }
-        guard let url = identity.controller else {
+        guard let url = health.controller else {
             throw failure("the node does not report its controller, possibly because it runs an older release")
         }
         var controller = endpoint.sibling(at: url)
         guard controller.usesTLS || !endpoint.usesTLS else { throw failure("\(url) does not use TLS") }
-        let found: ServerHealth
+        let controllerHealth: ServerHealth
         do throws(CommandFailure) {
-            found = try await controller.document("/health", as: ServerHealth.self)
+            controllerHealth = try await controller.fetchDocument("/health", as: ServerHealth.self)
         } catch {
             throw failure(error.message, isTransient: error.isTransient)
         }
         // Behind a tunnel the address can lead to another cluster, even one with the same names and ports.
-        guard found.clusterID != nil, identity.clusterID != nil else {
+        guard controllerHealth.clusterID != nil, health.clusterID != nil else {
             throw failure(
                 "either the node or \(url) has no cluster ID yet, so they cannot be matched", isTransient: true)
         }
-        guard found.clusterID == identity.clusterID else { throw failure("\(url) belongs to another cluster") }
-        controller.clusterID = identity.clusterID
+        guard controllerHealth.clusterID == health.clusterID else { throw failure("\(url) belongs to another cluster") }
+        controller.clusterID = health.clusterID
         return controller
     }
 }

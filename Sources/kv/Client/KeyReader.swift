@@ -34,7 +34,7 @@ struct KeyReader: Sendable {
 
     /// Fetches one page of a listing. The page lacks the keys of any unavailable partitions.
     func list(
-        _ prefix: String?, cursor: String?, limit: Int = List.pageLength, _ options: [(String, String?)] = []
+        _ prefix: String?, cursor: String?, limit: Int = List.keysPerPage, _ options: [(String, String?)] = []
     ) async throws -> (page: KeysDocument, response: ServerResponse) {
         let parameters: [(String, String?)] = [("prefix", prefix), ("limit", String(limit)), ("cursor", cursor)]
         let response: ServerResponse = try await client.request(
@@ -45,7 +45,7 @@ struct KeyReader: Sendable {
     /// Visits the pages of a listing until `body` returns `false`.
     /// - Throws: `CommandFailure` with the code `noQuorum` after it has visited an incomplete page.
     func scan(
-        _ prefix: String, after start: String? = nil, limit: Int = List.pageLength,
+        _ prefix: String, after start: String? = nil, limit: Int = List.keysPerPage,
         _ options: [(String, String?)] = [], _ body: (KeysDocument) async throws -> Bool
     ) async throws {
         var cursor: String? = start.map(Self.cursor)

@@ -18,7 +18,7 @@ struct PrefixRequest {
 
     /// The error for a delete that stopped partway. Its code is `.outcomeUnknown`, because the other exit codes
     /// guarantee that nothing was written.
-    static func stopped(after total: Int, by failure: CommandFailure) -> CommandFailure {
+    static func partialDeleteFailure(after total: Int, by failure: CommandFailure) -> CommandFailure {
         CommandFailure(
             .outcomeUnknown,
             "stopped after deleting at least \(counted(total, "key")): \(failure.message)\n"
@@ -30,9 +30,10 @@ struct PrefixRequest {
         after start: String? = nil
     ) async throws(CommandFailure) -> Int {
         let (client, target, node) = (reader.client, reader.target, reader.node)
-        let parameters = options + [("prefix", prefix), ("node", node), ("timeout", String(target.timeout))]
+        let parameters =
+            options + [("prefix", prefix), ("node", node), ("timeout", String(target.timeoutMilliseconds))]
         let progress = ProgressBar()
-        defer { progress.end() }
+        defer { progress.erase() }
         var total = 0
         var cursor: String? = start.map(KeyReader.cursor)
         repeat {
@@ -42,7 +43,7 @@ struct PrefixRequest {
                 total += Int(page.count)
                 cursor = page.nextCursor
             } catch {
-                throw deletes && total > 0 ? Self.stopped(after: total, by: error) : error
+                throw deletes && total > 0 ? Self.partialDeleteFailure(after: total, by: error) : error
             }
             progress.show(deletes ? "deleted" : "counted", UInt64(total), of: 0)
         } while cursor != nil

@@ -23,12 +23,12 @@ enum Race {
         return try await withTaskGroup(of: Event<Value>.self, returning: Result<Value, CommandFailure>.self) { group in
             defer { group.cancelAll() }
             var failures: [Int: CommandFailure] = [:]
-            var started = 0
+            var startedCount = 0
             var startsNext = true
             while failures.count < candidates.count {
-                if startsNext, started < candidates.count {
-                    let index = started
-                    started += 1
+                if startsNext, startedCount < candidates.count {
+                    let index = startedCount
+                    startedCount += 1
                     group.addTask {
                         switch await attempt(candidates[index]) {
                         case .success(let value): .succeeded(value)
@@ -44,7 +44,7 @@ enum Race {
                 switch event {
                 case .succeeded(let value): return .success(value)
                 case .failed(let index, let failure): (failures[index], startsNext) = (failure, true)
-                case .slow(let index): startsNext = index == started - 1
+                case .slow(let index): startsNext = index == startedCount - 1
                 }
             }
             return .failure(CommandFailure(combining: candidates.indices.compactMap { failures[$0] }))

@@ -7,17 +7,17 @@ import KVRedisCommands
 /// record.
 enum RedisView {
     #if Redis
-    private static let elementsInLine = 3
-    private static let attempts = 3
+    private static let maximumElementsInLine = 3
+    private static let maximumAttempts = 3
     /// The number of bytes after which no more page records of a collection are read. A limit is needed because long
     /// elements have their own records.
-    private static let pageBudget = 8 << 20
+    private static let maximumPageBytes = 8 << 20
 
     /// Returns a one-line description: the type, the element count, and the first elements that are stored in the
     /// record itself.
     static func line(key: String, value: [UInt8]) -> String? {
         guard let description = RecordDescription(key: Array(key.utf8), value: value) else { return nil }
-        let first = description.elements.prefix(elementsInLine).map { $0.joined(separator: " ") }
+        let first = description.elements.prefix(maximumElementsInLine).map { $0.joined(separator: " ") }
         guard !first.isEmpty else { return description.summary }
         let more = first.count < description.count ?? 0 ? ["…"] : []
         return "\(description.summary): \((first + more).joined(separator: ", "))"
@@ -27,7 +27,7 @@ enum RedisView {
     /// - Parameter read: returns the value of a key, or `nil` if it does not exist.
     static func rows(key: String, value: [UInt8], read: (String) async throws -> [UInt8]?) async throws -> [[String]]? {
         guard var description = try await describe(key, value, read) else { return nil }
-        for _ in 1..<attempts where description.isInconsistent {
+        for _ in 1..<maximumAttempts where description.isInconsistent {
             guard let newer = try await read(key), let next = try await describe(key, newer, read) else { break }
             description = next
         }
@@ -46,7 +46,7 @@ enum RedisView {
         var (pages, bytes): ([Key: [UInt8]?], Int) = ([:], 0)
         while true {
             let description = RecordDescription(key: Array(key.utf8), value: value, pages: pages)
-            guard let page = description?.needs, bytes < pageBudget else { return description }
+            guard let page = description?.nextPageKey, bytes < maximumPageBytes else { return description }
             let found = try await read(page.description)
             pages.updateValue(found, forKey: page)
             bytes += found?.count ?? 0

@@ -40,15 +40,15 @@ struct Retry: Sendable {
 
     /// Like `run`, but for long waits. It prints the failure's message to standard error whenever that message changes.
     func runReportingWaits<Response>(_ attempt: () async throws -> Response) async throws -> Response {
-        var reported: String?
+        var lastReportedMessage: String?
         return try await run {
             "timed out: \($0)"
         } _: {
             do {
                 return try await attempt()
             } catch let failure as CommandFailure where failure.isTransient {
-                if reported != failure.message { Output.note("waiting: \(failure.message)") }
-                reported = failure.message
+                if lastReportedMessage != failure.message { Output.note("waiting: \(failure.message)") }
+                lastReportedMessage = failure.message
                 throw failure
             }
         }

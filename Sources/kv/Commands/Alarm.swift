@@ -25,7 +25,7 @@ struct ListAlarms: AsyncParsableCommand {
 
     func run() async throws {
         let client = target.controller()
-        let nodes = try await client.document("/health", as: HealthDocument.self).alarm ?? []
+        let nodes = try await client.fetchDocument("/health", as: HealthDocument.self).alarm ?? []
         if output.output == .json {
             return Terminal.write(Output.json(Array(try JSONEncoder().encode(["alarm": nodes]))))
         }

@@ -59,12 +59,12 @@ struct BenchBackends: AsyncParsableCommand {
 
     func run() async throws {
         let runner = try BenchRunner(try plan(), try contenders(), directory: path)
-        if let warning = Build.warning { Output.note("warning: \(warning)") }
+        if let warning = Build.benchmarkWarning { Output.note("warning: \(warning)") }
         let bar = ProgressBar()
         let report = try runner.run { progress in
             bar.show(Terminal.printable(progress.label), UInt64(progress.done), of: UInt64(progress.total))
         }
-        bar.end()
+        bar.erase()
         Terminal.write(Array(report.text.utf8))
         if let json { try Bench.write(report.json(), to: json) }
         if let html { try Bench.write(Data(report.html.utf8), to: html) }
@@ -73,43 +73,43 @@ struct BenchBackends: AsyncParsableCommand {
     private func plan() throws -> BenchPlan {
         var plan = BenchPlan()
         if quick {
-            (plan.rounds, plan.seconds, plan.sizes, plan.keys) = (2, 0.1, [100, 1024], 5000)
+            (plan.rounds, plan.secondsPerCell, plan.valueSizes, plan.maximumKeyCount) = (2, 0.1, [100, 1024], 5000)
         }
         if let mixes {
-            plan.mixes = try BenchBackends.list(mixes).map { name in
+            plan.mixes = try BenchBackends.splitList(mixes).map { name in
                 guard let mix = BenchMix(rawValue: name) else {
-                    let known = BenchMix.allCases.map(\.rawValue).joined(separator: ", ")
-                    throw ValidationError("unknown workload \"\(name)\"; choose from: \(known)")
+                    let validNames = BenchMix.allCases.map(\.rawValue).joined(separator: ", ")
+                    throw ValidationError("unknown workload \"\(name)\"; choose from: \(validNames)")
                 }
                 return mix
             }
         }
-        if let sizes { plan.sizes = try ByteSize.list(sizes, option: "--sizes") }
-        if let writers { plan.writers = try BenchBackends.numbers(writers, "--writers") }
-        plan.seconds = seconds?.seconds ?? plan.seconds
-        plan.operations = operations ?? plan.operations
+        if let sizes { plan.valueSizes = try ByteSize.parseList(sizes, option: "--sizes") }
+        if let writers { plan.writerCounts = try BenchBackends.parseIntegers(writers, "--writers") }
+        plan.secondsPerCell = seconds?.seconds ?? plan.secondsPerCell
+        plan.maximumOperationsPerCell = operations ?? plan.maximumOperationsPerCell
         plan.rounds = rounds ?? plan.rounds
-        plan.keys = keys ?? plan.keys
+        plan.maximumKeyCount = keys ?? plan.maximumKeyCount
         return plan
     }
 
     private func contenders() throws -> [BenchContender] {
-        let plugins = plugin.map { BenchContender(backend: BenchBackends.plugin($0), baseline: nil) }
+        let plugins = plugin.map { BenchContender(backend: BenchBackends.pluginBackend($0), baseline: nil) }
         for library in plugin {
             try StoreLocation.requireMeasurable(
-                BenchBackends.plugin(library), options: [:], in: FileManager.default.temporaryDirectory.path)
+                BenchBackends.pluginBackend(library), options: [:], in: FileManager.default.temporaryDirectory.path)
         }
         return try plugins
-            + (engines.map(BenchBackends.list) ?? CompareSelection.installed).flatMap { type in
-                let raw = noBaselines ? [] : Baselines.of(backend: type)
+            + (engines.map(BenchBackends.splitList) ?? CompareSelection.installedDurableTypes).flatMap { type in
+                let baselines = noBaselines ? [] : Baselines.of(backend: type)
                 let backend = BenchContender(
-                    backend: try BackendRegistry.factory(type: type), baseline: raw.first?.name)
-                return [backend] + (checked ? raw : Array(raw.prefix(1)))
+                    backend: try BackendRegistry.factory(type: type), baseline: baselines.first?.name)
+                return [backend] + (checked ? baselines : Array(baselines.prefix(1)))
             }
     }
 
     /// The registry's `plugin` backend, bound to a library and named after the library's file.
-    private static func plugin(_ library: String) -> BackendFactory {
+    private static func pluginBackend(_ library: String) -> BackendFactory {
         let file = library.split(separator: "/").last.map(String.init) ?? library
         return BackendFactory(type: file, summary: library, loadsLibrary: true) { context throws(StorageError) in
             var context = context
@@ -118,10 +118,10 @@ struct BenchBackends: AsyncParsableCommand {
         }
     }
 
-    private static func list(_ text: String) -> [String] { text.split(separator: ",").map(String.init) }
+    private static func splitList(_ text: String) -> [String] { text.split(separator: ",").map(String.init) }
 
-    private static func numbers(_ text: String, _ option: String) throws -> [Int] {
-        try list(text).map { item in
+    private static func parseIntegers(_ text: String, _ option: String) throws -> [Int] {
+        try splitList(text).map { item in
             guard let number = Int(item) else {
                 throw ValidationError("\(option) expects comma-separated integers, not \"\(item)\"")
             }

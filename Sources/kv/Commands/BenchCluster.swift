@@ -57,11 +57,11 @@ struct BenchCluster: AsyncParsableCommand {
         // Thousands of connections exceed the default limit of open files.
         ProcessLimits.prepare()
         let plan = try plan()
-        if let warning = Build.warning { Output.note("warning: \(warning)") }
+        if let warning = Build.benchmarkWarning { Output.note("warning: \(warning)") }
         let result = try await measure(plan)
         let report = LoadReport(result)
         // The failure names come from servers, so they are escaped.
-        Terminal.write(Array(Terminal.printable(report.text, keepingLines: true).utf8))
+        Terminal.write(Array(Terminal.printable(report.text, keepingNewlines: true).utf8))
         if let json { try Bench.write(report.json(), to: json) }
         if let html { try Bench.write(Data(report.html.utf8), to: html) }
         if let invalidReason = result.invalidReason {
@@ -93,12 +93,14 @@ struct BenchCluster: AsyncParsableCommand {
         }
         plan.mix = preset
         plan.mix.distribution = distribution ?? preset.distribution
-        (plan.target, plan.connections, plan.threads, plan.records) = (target, connections, threads, records)
+        (plan.target, plan.connectionCount, plan.threadCount, plan.recordCount) = (
+            target, connections, threads, records
+        )
         (plan.valueBytes, plan.rate, plan.seed, plan.prefix) = (valueBytes.bytes, rate, seed, prefix)
         plan.warmUpSeconds = try warmUp.wholeSeconds(for: "--warm-up")
-        plan.seconds = try seconds.wholeSeconds(for: "--duration")
+        plan.measurementSeconds = try seconds.wholeSeconds(for: "--duration")
         plan.timeoutSeconds = try timeout.wholeSeconds(for: "--timeout")
-        (plan.loads, plan.checks) = (load, check)
+        (plan.preloadsRecords, plan.checksContent) = (load, check)
         let problems = plan.problems
         guard problems.isEmpty else { throw ValidationError(problems.joined(separator: "; ")) }
         return plan
@@ -111,14 +113,14 @@ struct BenchCluster: AsyncParsableCommand {
         func show(_ progress: LoadRun.Progress) {
             current.locked { current in
                 if progress.stage != current.stage {
-                    current.bar.end()
+                    current.bar.erase()
                     current = (progress.stage, ProgressBar())
                 }
                 current.bar.show(current.stage, UInt64(progress.done), of: UInt64(progress.total))
             }
         }
 
-        func end() { current.locked { $0.bar.end() } }
+        func end() { current.locked { $0.bar.erase() } }
     }
 }
 

@@ -32,7 +32,7 @@ struct CompactBackend: AsyncParsableCommand {
         let client = target.controller()
         if let name { return try await compact(name, client) }
         var failed: [String] = []
-        for name in try await client.document("/nodes", as: NodesDocument.self).nodes.map(\.name).sorted() {
+        for name in try await client.fetchDocument("/nodes", as: NodesDocument.self).nodes.map(\.name).sorted() {
             do {
                 try await compact(name, client)
             } catch let failure as CommandFailure {
@@ -45,7 +45,7 @@ struct CompactBackend: AsyncParsableCommand {
 
     private func compact(_ name: String, _ client: CommandClient) async throws {
         let path = "/nodes/\(name.percentEncoded)"
-        let before = try await client.document(path, as: NodeDocument.self)
+        let before = try await client.fetchDocument(path, as: NodeDocument.self)
         // Until the node has sent a heartbeat, the controller does not know its last backend change (a compaction or
         // conversion). That change could later be mistaken for this compaction.
         guard before.lastHeartbeatMsAgo != nil else {
@@ -54,17 +54,17 @@ struct CompactBackend: AsyncParsableCommand {
         _ = try await client.request(.post, path + "/compact")
         Output.note("compacting \(name)")
         let bar = ProgressBar()
-        defer { bar.end() }
+        defer { bar.erase() }
         while true {
             let change = try await Retry(for: Self.retryTimeout).run(
                 explanation: { "the result of compacting \(name) is unknown: \($0); see `kv status`" },
-                { try await Self.change(after: before, at: path, client) })
+                { try await Self.fetchNewBackendChange(after: before, at: path, client) })
             if change.state == .running {
-                bar.show(Terminal.printable(name), share: Double(min(max(change.percent, 0), 100)) / 100)
+                bar.show(Terminal.printable(name), fraction: Double(min(max(change.percent, 0), 100)) / 100)
                 try await Task.sleep(for: .milliseconds(250))
                 continue
             }
-            bar.end()
+            bar.erase()
             guard change.state == .finished else {
                 throw CommandFailure(.error, "\(name) was not compacted: \(change.error ?? change.state.rawValue)")
             }
@@ -76,10 +76,10 @@ struct CompactBackend: AsyncParsableCommand {
 
     /// Returns the backend change (a compaction or conversion) that began after `before` was read. Throws a transient
     /// failure until such a change has begun.
-    private static func change(
+    private static func fetchNewBackendChange(
         after before: NodeDocument, at path: String, _ client: CommandClient
     ) async throws -> BackendChangeDocument {
-        let node = try await client.document(path, as: NodeDocument.self)
+        let node = try await client.fetchDocument(path, as: NodeDocument.self)
         guard (node.id, node.boot) == (before.id, before.boot) else {
             throw CommandFailure(.error, "\(node.name) restarted during its compaction; no data was lost, so repeat it")
         }

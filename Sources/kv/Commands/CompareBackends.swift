@@ -81,12 +81,12 @@ struct CompareBackends: AsyncParsableCommand {
         for file in [html, svg].compactMap(\.self) { try CompareBackends.checkWritable(file) }
         let data: CompareData
         do {
-            data = try from.map(sample) ?? generate()
+            data = try from.map(sampleSnapshot) ?? generateData()
         } catch let error as SnapshotError {
             throw CommandFailure(.error, "cannot read \(from == "-" ? "standard input" : from ?? ""): \(error)")
         }
         try directory.checkSpace(for: data, selected.map { try $0.candidate }, plan)
-        var warnings = [Build.warning, directory.warning].compactMap(\.self)
+        var warnings = [Build.benchmarkWarning, directory.warning].compactMap(\.self)
         if data.count < CompareBackends.minimumReliableKeyCount {
             warnings.append("with only \(counted(data.count, "key")), fixed overhead distorts the results")
         }
@@ -95,11 +95,11 @@ struct CompareBackends: AsyncParsableCommand {
         let rows = try await CompareRunner(backends: selected, plan: plan, data: data, directory: directory).run()
         guard
             let report = CompareReport(
-                plan: plan, data: data, rows: rows, machine: directory.machine, warnings: warnings)
+                plan: plan, data: data, rows: rows, machine: directory.machineDescription, warnings: warnings)
         else { throw CommandFailure(.error, "no backend was measured") }
         for warning in report.warnings.dropFirst(warnings.count) { Output.note("warning: \(warning)") }
         try show(report)
-        if report.choice == nil {
+        if report.recommendedBackend == nil {
             throw CommandFailure(.error, "cannot recommend a backend: none is known to be durable")
         }
     }
@@ -111,7 +111,7 @@ struct CompareBackends: AsyncParsableCommand {
         }
         switch output.output {
         case .json: Terminal.write(Output.json(Array(try report.json())))
-        case .raw: if let choice = report.choice { Output.line(choice.name) }
+        case .raw: if let choice = report.recommendedBackend { Output.line(choice.name) }
         case .table, nil: Terminal.write(Array(report.text.utf8))
         }
         if let html { try Bench.write(Data(report.html.utf8), to: html) }
@@ -125,38 +125,40 @@ struct CompareBackends: AsyncParsableCommand {
         var plan = ComparePlan()
         (plan.readPercent, plan.rounds) = (percent, rounds)
         plan.readSeconds = duration?.seconds ?? plan.readSeconds
-        try CompareBackends.usage { () throws(StorageError) in try plan.validate() }
+        try CompareBackends.withUsageErrors { () throws(StorageError) in try plan.validate() }
         return plan
     }
 
-    private func generate() throws -> CompareData {
-        let sizes = try ByteSize.list(sizes ?? "100,1KiB", option: "--sizes")
-        return try CompareBackends.usage { () throws(StorageError) in try CompareData(sizes: sizes, keys: keys) }
+    private func generateData() throws -> CompareData {
+        let sizes = try ByteSize.parseList(sizes ?? "100,1KiB", option: "--sizes")
+        return try CompareBackends.withUsageErrors { () throws(StorageError) in
+            try CompareData(sizes: sizes, keys: keys)
+        }
     }
 
-    private func sample(_ file: String) throws -> CompareData {
-        var sampler = try CompareBackends.usage { () throws(StorageError) in
-            try CompareSampler(keys: keys ?? CompareData.defaultKeys)
+    private func sampleSnapshot(_ file: String) throws -> CompareData {
+        var sampler = try CompareBackends.withUsageErrors { () throws(StorageError) in
+            try CompareSampler(keys: keys ?? CompareData.defaultKeyCount)
         }
         var reader = try SnapshotReader(read: SnapshotInput(file).read)
         let bar = ProgressBar()
-        defer { bar.end() }
+        defer { bar.erase() }
         while let records = try reader.next() {
             for entry in records {
                 if let value = entry.record.value { sampler.add(entry.key, value) }
             }
-            bar.show("sampling the snapshot", UInt64(sampler.seen), of: 0)
+            bar.show("sampling the snapshot", UInt64(sampler.seenCount), of: 0)
         }
-        bar.end()
+        bar.erase()
         guard let data = sampler.finish() else {
             throw CommandFailure(.error, "the snapshot contains no keys; omit --from to compare with generated data")
         }
-        Output.note("sampled \(data.count) of \(counted(sampler.seen, "key"))")
+        Output.note("sampled \(data.count) of \(counted(sampler.seenCount, "key"))")
         return data
     }
 
     /// Runs `body`, and converts its error (a violated limit) to a usage error.
-    private static func usage<Value>(_ body: () throws(StorageError) -> Value) throws -> Value {
+    private static func withUsageErrors<Value>(_ body: () throws(StorageError) -> Value) throws -> Value {
         do { return try body() } catch { throw ValidationError(error.message) }
     }
 

@@ -41,7 +41,7 @@ struct Config: AsyncParsableCommand {
             let file = try options.read(overrides)
             let (configuration, warnings) = try BackendCheck.load(
                 text: file.text, source: file.source, overrides: overrides, knownBackends: BackendRegistry.standard,
-                isLocal: ThisMachine.has)
+                isLocal: ThisMachine.hasAddress)
             if let warnings { Output.note(warnings.description) }
             let name = options.path(overrides) ?? "the built-in configuration"
             Output.note("\(name) is valid: \(counted(configuration.nodes.count, "node"))")

@@ -40,7 +40,7 @@ struct ConvertBackend: AsyncParsableCommand {
 
     func run() async throws {
         var target = try BackendLocation(to)
-        let (source, partitions) = try BackendLocation.existing(from)
+        let (source, partitionCount) = try BackendLocation.readExisting(from)
         target.level = source.level
         guard source.path != target.path else {
             throw ValidationError(
@@ -50,7 +50,7 @@ struct ConvertBackend: AsyncParsableCommand {
         if access("\(target.path)/.kv", F_OK) != 0 { try DataDirectory.requireNotNested(target.path) }
         let options = try BackendOption.parse(option, plugin: plugin)
         let summary = try DirectoryOwner.creatingFiles(asOwnerOf: source.path) {
-            let summary = try convert(source, to: target, options: options, partitions: partitions)
+            let summary = try convert(source, to: target, options: options, partitions: partitionCount)
             try SavedBackendOptions(dataDirectory: source.path).removeAll()
             return summary
         }
@@ -68,17 +68,22 @@ struct ConvertBackend: AsyncParsableCommand {
         guard !JoinedDirectory(target.path).hasJoined else {
             return Output.note("now run `kv node --data-dir \(target.path)`; \(oldDirectoryAdvice)")
         }
-        let shown = options.masking(try BackendRegistry.factory(type: target.type).secretNames(among: options))
-        if shown != options { Output.note("in the next line, replace \(OptionDeclaration.mask) with the real value") }
-        Output.note("now set \"backend\": \(target.configuration(shown)) in the configuration; \(oldDirectoryAdvice)")
+        let maskedOptions = options.masking(try BackendRegistry.factory(type: target.type).secretNames(among: options))
+        if maskedOptions != options {
+            Output.note("in the next line, replace \(OptionDeclaration.mask) with the real value")
+        }
+        Output.note(
+            "now set \"backend\": \(target.configurationJSON(maskedOptions)) in the configuration; \(oldDirectoryAdvice)"
+        )
     }
 
     private func convert(
         _ source: BackendLocation, to target: BackendLocation, options: [String: OptionValue], partitions: Int
     ) throws -> StorageConversion.Summary {
         var conversion = StorageConversion(
-            from: try source.place(options: BackendOption.parse(fromOption, plugin: fromPlugin), flag: "--from-plugin"),
-            to: try target.place(options: options), partitions: partitions)
+            from: try source.conversionLocation(
+                options: BackendOption.parse(fromOption, plugin: fromPlugin), pluginFlag: "--from-plugin"),
+            to: try target.conversionLocation(options: options), partitions: partitions)
         conversion.copyOtherFiles = { () throws(StorageError) in
             do {
                 try JoinedDirectory(source.path)
@@ -88,7 +93,7 @@ struct ConvertBackend: AsyncParsableCommand {
             }
         }
         let bar = ProgressBar()
-        defer { bar.end() }
+        defer { bar.erase() }
         return try conversion.run(nodeNames: StoredMetadata.names) { progress in
             bar.show(progress.stage.rawValue, progress.records, of: max(progress.total, progress.records))
         }
@@ -109,18 +114,18 @@ struct BackendLocation {
             case let path = String(text[text.index(after: colon)...]), !path.isEmpty
         else { throw ValidationError("'\(text)' is not of the form TYPE:DIR, such as lmdb:data/worker1") }
         type = String(text[..<colon])
-        self.path = BackendLocation.standard(path)
+        self.path = BackendLocation.absolutePath(path)
         _ = try BackendRegistry.factory(type: type)
     }
 
     init(type: String, path: String) {
         self.type = type
-        self.path = BackendLocation.standard(path)
+        self.path = BackendLocation.absolutePath(path)
     }
 
     /// Reads the backend type, cluster version and partition count of a node's data directory from its marker files.
-    static func existing(_ path: String) throws -> (place: BackendLocation, partitions: Int) {
-        let path = standard(path)
+    static func readExisting(_ path: String) throws -> (place: BackendLocation, partitions: Int) {
+        let path = absolutePath(path)
         guard try !DataDirectory.isBeingSetAside(path) else {
             throw CommandFailure(
                 .error,
@@ -134,24 +139,26 @@ struct BackendLocation {
         else {
             throw CommandFailure(.error, "\(path) is not a node's data directory")
         }
-        var place = BackendLocation(type: type, path: path)
-        place.level = try DataDirectory.level(of: path)
-        return (place, partitions)
+        var location = BackendLocation(type: type, path: path)
+        location.level = try DataDirectory.level(of: path)
+        return (location, partitions)
     }
 
     /// Returns this location as the source or target of a `StorageConversion`.
-    /// - Parameter flag: the command-line flag that names a plugin's library, for error messages.
-    func place(options: [String: OptionValue], flag: String = "--plugin") throws -> StorageConversion.Place {
+    /// - Parameter pluginFlag: the command-line flag that names a plugin's library, for error messages.
+    func conversionLocation(options: [String: OptionValue], pluginFlag: String = "--plugin") throws
+        -> StorageConversion.Place
+    {
         // The directory records its plugin library, but the user must still name the library. This command may run as
         // root, which must not run code that the directory's owner has chosen.
         guard type != "plugin" || options[BackendFactory.libraryOption] != nil else {
             throw CommandFailure(
                 .error,
-                "the backend of \(path) is a plugin; name it with \(flag) LIBRARY, and give any options of the node "
-                    + "with \(flag.replacing("plugin", with: "option")) NAME=VALUE")
+                "the backend of \(path) is a plugin; name it with \(pluginFlag) LIBRARY, and give any options of the node "
+                    + "with \(pluginFlag.replacing("plugin", with: "option")) NAME=VALUE")
         }
         if options[BackendFactory.libraryOption] != nil, try !BackendRegistry.factory(type: type).loadsLibrary {
-            throw ValidationError("the backend of \(path) is \(type), which is not a plugin; remove \(flag)")
+            throw ValidationError("the backend of \(path) is \(type), which is not a plugin; remove \(pluginFlag)")
         }
         return StorageConversion.Place(path: path, type: type) { [type, path, level] partitions throws(StorageError) in
             var context = BackendContext(
@@ -162,7 +169,7 @@ struct BackendLocation {
     }
 
     /// Returns the JSON for a node's `backend` field in the configuration file.
-    func configuration(_ options: [String: OptionValue]) -> String {
+    func configurationJSON(_ options: [String: OptionValue]) -> String {
         var options = options
         let library = options.removeValue(forKey: BackendFactory.libraryOption)?.text
         return CompareCandidate(name: type, type: type, library: library, options: options).configuration(path: path)
@@ -170,7 +177,7 @@ struct BackendLocation {
 
     /// Makes the path absolute, so that it names the same directory from any working directory. This matters because a
     /// converted directory records the path to which its data was moved.
-    private static func standard(_ path: String) -> String {
+    private static func absolutePath(_ path: String) -> String {
         // An empty path does not name a directory, not even the current one.
         guard !path.isEmpty else { return path }
         return DataDirectory.canonicalPath(of: URL(filePath: path).standardizedFileURL.path)

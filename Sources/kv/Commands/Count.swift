@@ -20,7 +20,7 @@ struct Count: AsyncParsableCommand {
     private var prefix: String? { keys.prefix }
 
     func run() async throws {
-        let count: Int = try await count(KeyReader(target, node: node))
+        let count: Int = try await countKeys(KeyReader(target, node: node))
         switch output.output ?? .raw {
         case .raw: Output.line(String(count))
         case .json: Output.line("{\"count\":\(count)}")
@@ -31,15 +31,17 @@ struct Count: AsyncParsableCommand {
         }
     }
 
-    private func count(_ reader: KeyReader) async throws -> Int {
-        var mayHaveRedis: Bool = records.hides(under: prefix)
-        if mayHaveRedis, prefix?.isEmpty ?? true {
+    private func countKeys(_ reader: KeyReader) async throws -> Int {
+        var mayHaveRedisRecords: Bool = records.hidesInternalRecords(under: prefix)
+        if mayHaveRedisRecords, prefix?.isEmpty ?? true {
             // The keys of a Redis database start with a hash tag. Most clusters have no such key, and can use the
             // faster server-side count.
             let page: KeysDocument = try await reader.list("{", cursor: nil, limit: 1).page
-            mayHaveRedis = !page.keys.isEmpty || page.nextCursor != nil
+            mayHaveRedisRecords = !page.keys.isEmpty || page.nextCursor != nil
         }
-        guard mayHaveRedis else { return try await PrefixRequest(reader: reader, prefix: prefix).count(in: range) }
+        guard mayHaveRedisRecords else {
+            return try await PrefixRequest(reader: reader, prefix: prefix).count(in: range)
+        }
         return try await InternalRecordFilter(reader: reader).count(prefix, in: range)
     }
 }

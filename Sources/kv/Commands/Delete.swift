@@ -61,9 +61,9 @@ struct Delete: AsyncParsableCommand {
             return
         }
         if !records.isRaw {
-            let redis: RedisWriteGuard = RedisWriteGuard(reader: reader)
-            try await redis.rejectInternalRecord(key)
-            if try await redis.deleteLargeCollection(key, ifVersion: ifVersion) { return }
+            let writeGuard: RedisWriteGuard = RedisWriteGuard(reader: reader)
+            try await writeGuard.rejectInternalRecord(key)
+            if try await writeGuard.deleteLargeCollection(key, ifVersion: ifVersion) { return }
         }
         let headers = ifVersion.map { [("if-match", "\"\($0)\"")] } ?? []
         _ = try await reader.client.request(.delete, try target.target(key, [("node", node)]), headers: headers)

@@ -7,7 +7,7 @@ import KVServer
 struct Events: AsyncParsableCommand {
     static let configuration = CommandConfiguration(abstract: "Show cluster events, oldest first.")
 
-    private static let interval = Duration.milliseconds(500)
+    private static let pollInterval = Duration.milliseconds(500)
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
@@ -24,21 +24,21 @@ struct Events: AsyncParsableCommand {
 
     func run() async throws {
         let client = target.controller()
-        var after: UInt64?
+        var lastEventID: UInt64?
         repeat {
-            let path = target.query("/events", [("after", after.map { String($0) }), ("limit", String(limit))])
+            let path = target.query("/events", [("after", lastEventID.map { String($0) }), ("limit", String(limit))])
             let response = try await client.request(.get, path)
             let events = try client.decode(EventsDocument.self, from: response).events
             if output.output == .json {
-                if after == nil || !events.isEmpty { response.printJSON() }
+                if lastEventID == nil || !events.isEmpty { response.printJSON() }
             } else {
                 for event in events {
                     Output.line(
                         "\(Terminal.printable(event.time)) \(event.severity) \(Terminal.printable(event.message))")
                 }
             }
-            after = events.last?.id ?? after ?? 0
-            if follow { try await Task.sleep(for: Events.interval) }
+            lastEventID = events.last?.id ?? lastEventID ?? 0
+            if follow { try await Task.sleep(for: Events.pollInterval) }
         } while follow
     }
 }

@@ -18,7 +18,7 @@ struct Export: AsyncParsableCommand {
 
     /// The size of the largest value that is exported as text; larger values use base64. With JSON escapes, a larger
     /// value could exceed the entry size limit of `kv import`.
-    private static let maximumTextLength = 16 << 20
+    private static let maximumTextValueBytes = 16 << 20
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var records: InternalRecordOptions
@@ -50,35 +50,36 @@ struct Export: AsyncParsableCommand {
     private func export(to output: SnapshotOutput) async throws -> UInt64 {
         let isTerminal = file == "-" && Terminal.Stream.output.isTerminal
         let bar = ProgressBar()
-        defer { bar.end() }
+        defer { bar.erase() }
         var count: UInt64 = 0
-        var pending: [UInt8] = []
+        var buffer: [UInt8] = []
         func add(_ entry: ImportEntry) throws {
-            pending += Output.json(Self.line(entry), isTerminal: isTerminal)
+            buffer += Output.json(Self.jsonLine(entry), isTerminal: isTerminal)
             count += 1
-            guard pending.count >= 64 << 10 else { return }
-            try output.write(pending)
-            pending.removeAll(keepingCapacity: true)
+            guard buffer.count >= 64 << 10 else { return }
+            try output.write(buffer)
+            buffer.removeAll(keepingCapacity: true)
             if !isTerminal { bar.show("exporting", count, of: 0) }
         }
         let reader: KeyReader = KeyReader(target)
-        var redis: RedisRecordExport = RedisRecordExport(
+        var redisExport: RedisRecordExport = RedisRecordExport(
             reader, prefix: prefix ?? "", temporaryDirectory: output.temporaryDirectory)
-        for try await listed in try await reader.client.store().entries(prefix ?? "") {
+        for try await listedEntry in try await reader.client.makeStoreClient().entries(prefix ?? "") {
             let entry: ImportEntry = ImportEntry(
-                key: Key(unchecked: Array(listed.key.utf8)), value: listed.value, expiresAt: listed.expiresAt ?? 0)
-            if records.isRaw { try add(entry) } else { try await redis.export(entry, to: add) }
+                key: Key(unchecked: Array(listedEntry.key.utf8)), value: listedEntry.value,
+                expiresAt: listedEntry.expiresAt ?? 0)
+            if records.isRaw { try add(entry) } else { try await redisExport.export(entry, to: add) }
         }
-        try output.write(pending)
+        try output.write(buffer)
         return count
     }
 
-    private static func line(_ entry: ImportEntry) -> [UInt8] {
+    private static func jsonLine(_ entry: ImportEntry) -> [UInt8] {
         var json = JSONWriter()
         json.beginObject()
         json.name("key")
         json.string(utf8: entry.key.bytes)
-        if entry.value.count > maximumTextLength {
+        if entry.value.count > maximumTextValueBytes {
             json.value(Base64.encode(entry.value))
             json.name("encoding")
             json.string("base64")

@@ -27,7 +27,7 @@ struct Get: AsyncParsableCommand {
         case .raw:
             guard Output.isTerminal,
                 let rows = try await RedisView.rows(
-                    key: key, value: response.body, read: { try await read($0, client) })
+                    key: key, value: response.body, read: { try await readValue($0, client) })
             else { return Terminal.write(Output.value(response.body)) }
             Terminal.write(rows.flatMap { Output.row($0.map { Array($0.utf8) }) })
         case .table:
@@ -44,7 +44,7 @@ struct Get: AsyncParsableCommand {
         try target.target(key, [("node", node), ("consistency", local ? "local" : nil)])
     }
 
-    private func read(_ key: String, _ client: CommandClient) async throws -> [UInt8]? {
+    private func readValue(_ key: String, _ client: CommandClient) async throws -> [UInt8]? {
         do {
             return try await client.request(.get, path(of: key), headers: [("accept", "application/octet-stream")]).body
         } catch let failure as CommandFailure where failure.code == .notFound {

@@ -21,7 +21,8 @@ struct Health: AsyncParsableCommand {
         let timeout = Duration.milliseconds(target.requestedTimeout?.milliseconds ?? 2_000)
         let endpoints = (target.urls ?? [TargetOptions.defaultURL]).map { Endpoint(url: $0, timeout: timeout) }
         var failures: [String] = []
-        for (endpoint, check) in endpoints.map({ endpoint in (endpoint, Task { try await Health.check(endpoint, path) })
+        for (endpoint, check) in endpoints.map({ endpoint in
+            (endpoint, Task { try await Health.checkReadiness(endpoint, path) })
         }) {
             do {
                 try await check.value
@@ -33,7 +34,7 @@ struct Health: AsyncParsableCommand {
         guard failures.isEmpty else { throw CommandFailure(.error, failures.joined(separator: "\n")) }
     }
 
-    private static func check(_ endpoint: Endpoint, _ path: String) async throws {
+    private static func checkReadiness(_ endpoint: Endpoint, _ path: String) async throws {
         let response = try await endpoint.send(.get, path)
         guard response.status == 200 else {
             let reason = ProblemDocument(response.body)?.summary ?? "status \(response.status)"

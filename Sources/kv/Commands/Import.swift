@@ -57,33 +57,34 @@ struct Import: AsyncParsableCommand {
         if RedisImportOptions.isURL(file) {
             return try await redis.run(from: file, overwrites: overwrite, isDryRun: dryRun)
         }
-        let name: String = file == "-" ? "standard input" : file
+        let sourceName: String = file == "-" ? "standard input" : file
         var source = ExportReader(
-            JSONStream(try TextInput(read: input().read), name: name),
-            leaseMilliseconds: leaseTTL.map { UInt64($0.milliseconds) })
+            JSONStream(try TextInput(read: openInput().read), inputName: sourceName),
+            leaseTTLMilliseconds: leaseTTL.map { UInt64($0.milliseconds) })
         let reader: KeyReader = KeyReader(target)
         let client: CommandClient = reader.client
         // Send one request without retries first, so that a wrong address is not retried like an outage.
         _ = try await client.request(.get, "/whoami")
-        let writer = ImportWriter(store: try await client.store(), overwrites: overwrite, isDryRun: dryRun)
+        let writer = ImportWriter(store: try await client.makeStoreClient(), overwrites: overwrite, isDryRun: dryRun)
         let report = ImportReport(isDryRun: dryRun)
         defer { report.printTotals() }
         if records.isRaw {
             try await Importer.run(&source, writer, report)
         } else {
-            var screened: RedisImportGuard = RedisImportGuard(source, reader, report, overwrites: overwrite)
-            try await Importer.run(&screened, writer, report)
-            for database in screened.deferred { try await database.write(reader, writer, report) }
-            source = screened.source
+            var guardedSource: RedisImportGuard = RedisImportGuard(source, reader, report, overwrites: overwrite)
+            try await Importer.run(&guardedSource, writer, report)
+            for database in guardedSource.deferredDatabases { try await database.write(reader, writer, report) }
+            source = guardedSource.source
         }
         guard allowEmpty || !source.isBlank else {
             throw CommandFailure(
-                .error, "\(name) is empty; check that the export succeeded, or add --allow-empty if it had no keys")
+                .error,
+                "\(sourceName) is empty; check that the export succeeded, or add --allow-empty if it had no keys")
         }
         try report.requireComplete(ifEmpty: "the input has no entries; check that the export succeeded")
     }
 
-    private func input() throws -> SnapshotInput {
+    private func openInput() throws -> SnapshotInput {
         do { return try SnapshotInput(file) } catch var failure {
             if file.hasPrefix("@") { failure.message += "; unlike consul, kv import takes the file name without @" }
             throw failure

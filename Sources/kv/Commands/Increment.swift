@@ -30,6 +30,6 @@ struct Increment: AsyncParsableCommand {
         let response = try await client.request(
             .post, try target.target(key, suffix: "/increment"), headers: [("content-type", "application/json")],
             body: Array("{\"by\":\(by)\(expiry)}".utf8))
-        try client.printWritten(response, output.output ?? .raw) { $0.value ?? "" }
+        try client.printWriteResult(response, output.output ?? .raw) { $0.value ?? "" }
     }
 }

@@ -54,16 +54,18 @@ struct Invite: AsyncParsableCommand {
         var target = target
         if target.urls == nil { target.url = cluster?.consoleURLs.joined(separator: ",") }
         let client: CommandClient = target.controller()
-        let request: String = target.query("/join", [("name", name), ("replace", replace ? "true" : nil)])
+        let joinPath: String = target.query("/join", [("name", name), ("replace", replace ? "true" : nil)])
         var invitation = InvitationFile(
-            cluster: try await client.document(request, as: JoinDocument.self), host: address?.lowercased())
+            cluster: try await client.fetchDocument(joinPath, as: JoinDocument.self), host: address?.lowercased())
         let template = try NodeJoin.template(invitation.cluster)
         let path = file ?? "\(name).invite"
-        try overwriting.check(path, mayHold: InvitationFile.self)
-        let output = try FileReplacement(path, suffix: FileReplacement.privateSuffix)
+        try overwriting.checkCanOverwrite(path, holding: InvitationFile.self)
+        let output = try FileReplacement(path, suffix: FileReplacement.userPathSuffix)
         do {
-            if template.isSecured { invitation.credentials = try issue(cluster, sharedHosts: template.hosts) }
-            let response = try await client.request(.post, "\(request)&ttl=\(ttl.wholeSeconds(for: "--ttl"))")
+            if template.isSecured {
+                invitation.credentials = try issueCredentials(cluster, sharedHosts: template.hosts)
+            }
+            let response = try await client.request(.post, "\(joinPath)&ttl=\(ttl.wholeSeconds(for: "--ttl"))")
             invitation.cluster = try client.decode(JoinDocument.self, from: response)
             try output.append(Array(JSONEncoder().encode(invitation)))
             try output.commit()
@@ -74,11 +76,13 @@ struct Invite: AsyncParsableCommand {
         Output.note(
             """
             Created \(path), which is valid until \(invitation.cluster.expires ?? "it is used"). On the new machine, run:
-              kv node --join \(Wording.shellWord(path)) --data-dir DIR
+              kv node --join \(Wording.shellQuoted(path)) --data-dir DIR
             """)
     }
 
-    private func issue(_ cluster: ClusterConfiguration?, sharedHosts: [String]) throws -> InvitationFile.Credentials {
+    private func issueCredentials(_ cluster: ClusterConfiguration?, sharedHosts: [String]) throws
+        -> InvitationFile.Credentials
+    {
         guard let address else {
             throw ValidationError("--address is required, because the node's certificate must name its host")
         }
@@ -94,8 +98,8 @@ struct Invite: AsyncParsableCommand {
                 ran, or set --security-dir
                 """)
         }
-        try directory.checkAuthority()
-        try directory.invite(
+        try directory.checkCAExpiry()
+        try directory.issueCertificateForInvitedNode(
             .init(name: name, hosts: [address.lowercased(), "localhost", "127.0.0.1", "::1"] + sharedHosts))
         return try .init(
             ca: directory.read("ca.crt"), certificate: directory.read("\(name).crt"), key: directory.read("\(name).key")

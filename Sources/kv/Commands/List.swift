@@ -10,7 +10,7 @@ struct List: AsyncParsableCommand {
         commandName: "ls", abstract: "List keys in byte order.", aliases: ["list"])
 
     /// The number of keys per request.
-    static let pageLength = 1_000
+    static let keysPerPage = 1_000
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
@@ -38,37 +38,39 @@ struct List: AsyncParsableCommand {
         let reader: KeyReader = KeyReader(target, node: node)
         var remaining = limit ?? Int.max
         var cursor: String?
-        var incomplete: Set<Int> = []
+        var unavailablePartitions: Set<Int> = []
         var table = values ? Table("key", "value", "version") : Table("key", "version")
         repeat {
-            let (stored, response) = try await reader.list(
-                prefix, cursor: cursor, limit: min(remaining, List.pageLength),
+            let (unfilteredPage, response) = try await reader.list(
+                prefix, cursor: cursor, limit: min(remaining, List.keysPerPage),
                 [("values", values ? "true" : nil)] + range.parameters)
             let page: KeysDocument =
-                records.hides(under: prefix) ? try await InternalRecordFilter(reader: reader).apply(to: stored) : stored
+                records.hidesInternalRecords(under: prefix)
+                ? try await InternalRecordFilter(reader: reader).apply(to: unfilteredPage) : unfilteredPage
             switch output.output ?? .raw {
-            case .json: if page.keys.count == stored.keys.count { response.printJSON() } else { try printJSON(page) }
+            case .json:
+                if page.keys.count == unfilteredPage.keys.count { response.printJSON() } else { try printJSON(page) }
             case .raw: printRaw(page)
             case .table:
                 for entry in page.keys {
                     if values {
-                        let redis = RedisView.line(key: entry.key, value: entry.bytes ?? [])
-                        table.add(entry.key, redis ?? entry.value ?? "", entry.version)
+                        let redisSummary = RedisView.line(key: entry.key, value: entry.bytes ?? [])
+                        table.add(entry.key, redisSummary ?? entry.value ?? "", entry.version)
                     } else {
                         table.add(entry.key, entry.version)
                     }
                 }
             }
             remaining -= page.keys.count
-            incomplete.formUnion(page.incomplete)
+            unavailablePartitions.formUnion(page.incomplete)
             cursor = page.nextCursor
         } while cursor != nil && remaining > 0
         if output.output == .table { table.print() }
-        guard incomplete.isEmpty else {
+        guard unavailablePartitions.isEmpty else {
             throw CommandFailure(
                 .error,
                 """
-                the list is incomplete: keys from \(counted(incomplete.count, "unavailable partition")) are \
+                the list is incomplete: keys from \(counted(unavailablePartitions.count, "unavailable partition")) are \
                 missing; run `kv status` for details
                 """)
         }

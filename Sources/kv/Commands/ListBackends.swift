@@ -41,16 +41,17 @@ struct ListBackends: AsyncParsableCommand {
 
     func entries() throws -> [Entry] {
         try BackendRegistry.standard.map { factory in
-            var loaded: [OptionDeclaration] = []
+            var pluginOptions: [OptionDeclaration] = []
             if let library, factory.loadsLibrary {
                 let declared = try factory.describe([BackendFactory.libraryOption: .string(library)]).libraryOptions
                 if declared == nil { Output.note("\(library) does not declare its options; see its documentation") }
-                loaded = declared ?? []
+                pluginOptions = declared ?? []
             }
             return Entry(
                 type: factory.type, summary: factory.summary,
                 isInstalled: BackendRegistry.isInstalled(type: factory.type),
-                options: (factory.options + loaded.map(\.name)).sorted(), declarations: factory.declaredOptions + loaded
+                options: (factory.options + pluginOptions.map(\.name)).sorted(),
+                declarations: factory.declaredOptions + pluginOptions
             )
         }
     }

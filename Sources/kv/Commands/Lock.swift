@@ -44,11 +44,11 @@ struct Lock: AsyncParsableCommand {
 
     @Argument(parsing: .postTerminator, help: "The command and its arguments, after --.") var command: [String] = []
 
-    private var lifetime: Duration { .milliseconds(ttl.milliseconds) }
+    private var ttlDuration: Duration { .milliseconds(ttl.milliseconds) }
 
     func validate() throws {
         guard !command.isEmpty else { throw ValidationError("no command was specified; use kv lock NAME -- COMMAND") }
-        do throws(StoreError) { try HeldLock.validate(name: name, ttl: lifetime, label: label) } catch {
+        do throws(StoreError) { try HeldLock.validate(name: name, ttl: ttlDuration, label: label) } catch {
             throw ValidationError(error.message)
         }
     }
@@ -59,7 +59,7 @@ struct Lock: AsyncParsableCommand {
         NIOSingletons.groupLoopCountSuggestion = 1
         // SIGTERM is sent at 75% of the TTL, and SIGKILL after this grace period. That leaves at least 10% of the TTL
         // for clock skew between nodes.
-        let child = try GuardedCommand(command, grace: min(lifetime * 0.15, .seconds(10)))
+        let child = try GuardedCommand(command, grace: min(ttlDuration * 0.15, .seconds(10)))
         try await child.exit {
             try await withTaskExecutorPreference(Self.executor) {
                 try await run(child, under: try await acquire(for: child))
@@ -70,13 +70,13 @@ struct Lock: AsyncParsableCommand {
     private func acquire(for child: GuardedCommand) async throws -> HeldLock {
         let client = target.client()
         let wait = wait.map { Duration.milliseconds($0.milliseconds) }
-        let waiting = Task(executorPreference: Self.executor) { [name, lifetime, label] in
-            try await client.store().acquireLock(name, ttl: lifetime, wait: wait, label: label) {
+        let acquisition = Task(executorPreference: Self.executor) { [name, ttlDuration, label] in
+            try await client.makeStoreClient().acquireLock(name, ttl: ttlDuration, wait: wait, label: label) {
                 if Terminal.Stream.error.isTerminal { Output.note("waiting for the lock \(Terminal.printable(name))") }
             }
         }
-        child.onInterruption { waiting.cancel() }
-        return try await waiting.value
+        child.onInterruption { acquisition.cancel() }
+        return try await acquisition.value
     }
 
     private func run(_ child: GuardedCommand, under lock: HeldLock) async throws -> kv_watchdog_result {
@@ -84,10 +84,10 @@ struct Lock: AsyncParsableCommand {
         do { result = .success(try await child.run(under: lock, on: Self.executor)) } catch { result = .failure(error) }
         // `kv` may have been paused past the lock's deadline after the command had finished in time. In that case, an
         // expired key does not mean that the command lost the lock.
-        let isCurrent = ContinuousClock.now < lock.deadline
+        let isBeforeDeadline = ContinuousClock.now < lock.deadline
         switch await lock.release() {
         case .released: break
-        case .notOwner: if isCurrent { throw lock.notOwnerError }
+        case .notOwner: if isBeforeDeadline { throw lock.notOwnerError }
         case .failed(let error): Terminal.printError("cannot release the lock, so it will expire: \(error.message)")
         }
         return try result.get()

@@ -58,7 +58,7 @@ struct MakeConfiguration: AsyncParsableCommand {
         }
         guard nodesPerHost == 1 || !hosts.isEmpty else { throw ValidationError("--nodes-per-host needs --hosts") }
         guard !manualBootstrap || !hosts.isEmpty else { throw ValidationError("--manual-bootstrap needs --hosts") }
-        guard 1...50 ~= nodesPerHost, 1...50 ~= count else {
+        guard 1...50 ~= nodesPerHost, 1...50 ~= nodeCount else {
             throw ValidationError("a cluster must have 1 to 50 nodes")
         }
         if let partitions, !(1...Slot.count ~= partitions) || partitions.nonzeroBitCount != 1 {
@@ -74,10 +74,10 @@ struct MakeConfiguration: AsyncParsableCommand {
         // Check the backend first. Otherwise an unusable backend would produce one error per process, each referring to
         // a file that does not exist yet.
         if hosts.isEmpty { _ = try BackendRegistry.factory(type: backend).describe([:]) }
-        let text = self.text
+        let text = self.configurationText
         // Never write a configuration that this binary would reject.
         let (cluster, warnings) = try BackendCheck.load(
-            text: text, source: file, knownBackends: BackendRegistry.standard, isLocal: ThisMachine.has)
+            text: text, source: file, knownBackends: BackendRegistry.standard, isLocal: ThisMachine.hasAddress)
         do {
             try Data(text.utf8).write(to: URL(fileURLWithPath: file), options: force ? .atomic : .withoutOverwriting)
         } catch {
@@ -95,28 +95,28 @@ struct MakeConfiguration: AsyncParsableCommand {
             Output.note("warning: the backend memory loses all data when the processes exit; use it only for tests")
         }
         cluster.policySummaryLines.forEach(Output.note)
-        Output.note("Created \(file). \(next(cluster))")
+        Output.note("Created \(file). \(nextSteps(cluster))")
     }
 
     private var isVolatile: Bool { backend == "memory" }
 
     /// The directory that contains the data directories. A local cluster uses a subdirectory of `data`, because the
     /// built-in configuration of `kv up` uses `data` itself.
-    private var dataDirectory: String { hosts.isEmpty ? "data/\(name)" : "/var/lib/kv" }
+    private var dataRoot: String { hosts.isEmpty ? "data/\(name)" : "/var/lib/kv" }
 
-    private var count: Int { hosts.isEmpty ? nodes ?? 3 : hosts.count * nodesPerHost }
+    private var nodeCount: Int { hosts.isEmpty ? nodes ?? 3 : hosts.count * nodesPerHost }
 
-    func next(_ cluster: ClusterConfiguration) -> String {
+    func nextSteps(_ cluster: ClusterConfiguration) -> String {
         // List all URLs, because a client with only one node's URL cannot fail over when that node is down.
-        let urls: String = "export KV_URL=\(cluster.consoleURLs.joined(separator: ","))"
+        let exportCommand: String = "export KV_URL=\(cluster.consoleURLs.joined(separator: ","))"
         guard !hosts.isEmpty else {
             return """
                 Next:
                   kv up --config \(file)
-                """ + (embeddedController ? "\n  \(urls)     (in another terminal)" : "")
+                """ + (embeddedController ? "\n  \(exportCommand)     (in another terminal)" : "")
                     + "\n  kv put greeting hello && kv get greeting     (in \(embeddedController ? "that" : "another") terminal)"
         }
-        let others: String =
+        let otherNodesHint: String =
             nodesPerHost == 1
             ? "worker2, ... on the other machines" : "worker1 to worker\(nodesPerHost) on \(hosts[0]), and so on"
         let steps: String = """
@@ -124,39 +124,41 @@ struct MakeConfiguration: AsyncParsableCommand {
               kv security init --config \(file)
             This needs write access to \(securityDir), and lists the files that each machine needs.
             Copy those files and \(file) to the machines, then run on each:
-              kv node --config \(file) --name worker1     (\(others))
+              kv node --config \(file) --name worker1     (\(otherNodesHint))
             """
         let controller: String =
             embeddedController
-            ? "For clients:\n  \(urls)" : "On \(hosts[0]), also run:\n  kv controller --config \(file)"
-        let memory: String =
+            ? "For clients:\n  \(exportCommand)" : "On \(hosts[0]), also run:\n  kv controller --config \(file)"
+        let memoryHint: String =
             nodesPerHost == 1
             ? "" : "\nSet limits.memory_bytes on each node, because its default assumes a whole machine."
-        let creation: String =
+        let bootstrapStep: String =
             manualBootstrap
             ? "\nThen create the cluster, with KV_CA and KV_TOKEN set:\n  kv bootstrap --url \(cluster.consoleURLs[0])"
             : ""
-        return "\(steps)\n\(controller)\(creation)\(memory)"
+        return "\(steps)\n\(controller)\(bootstrapStep)\(memoryHint)"
     }
 
-    var text: String {
-        func process(_ name: String, _ host: String, _ port: Int, peer: Int?, control: Int? = nil, zone: String? = nil)
+    var configurationText: String {
+        func processJSON(
+            _ name: String, _ host: String, _ port: Int, peer: Int?, control: Int? = nil, zone: String? = nil
+        )
             -> String
         {
-            let sharing = zone.map { "\n      \"zone\": \"\($0)\", \"http_threads\": 0," } ?? ""
+            let sharedHostFields = zone.map { "\n      \"zone\": \"\($0)\", \"http_threads\": 0," } ?? ""
             let controlListen = control.map { "\n      \"control_listen\": \"\(host):\($0)\"," } ?? ""
             let peerListen = peer.map { "\n      \"peer_listen\": \"\(host):\($0)\"," } ?? ""
-            let own = peer == nil ? "" : "\n      \"name\": \"\(name)\","
+            let nameField = peer == nil ? "" : "\n      \"name\": \"\(name)\","
             return """
-                {\(own)
-                      "listen": "\(host):\(port)",\(peerListen)\(controlListen)\(sharing)
-                      "backend": { "type": "\(backend)", "path": "\(dataDirectory)/\(name)" }
+                {\(nameField)
+                      "listen": "\(host):\(port)",\(peerListen)\(controlListen)\(sharedHostFields)
+                      "backend": { "type": "\(backend)", "path": "\(dataRoot)/\(name)" }
                     }
                 """
         }
-        let members = (0..<count).map { index in
+        let nodeEntries = (0..<nodeCount).map { index in
             let (host, number) = (index / nodesPerHost, (hosts.isEmpty ? index : index % nodesPerHost) + 1)
-            return process(
+            return processJSON(
                 "worker\(index + 1)", hosts.isEmpty ? "127.0.0.1" : hosts[host], 8000 + number, peer: 9000 + number,
                 control: embeddedController ? 8000 + 100 * (number - 1) : nil,
                 zone: nodesPerHost > 1 ? "host\(host + 1)" : nil)
@@ -164,18 +166,18 @@ struct MakeConfiguration: AsyncParsableCommand {
         let controller =
             embeddedController
             ? "{ \"embedded\": true }"
-            : process("controller", hosts.first ?? "127.0.0.1", 8000, peer: nil).replacing("\n  ", with: "\n")
+            : processJSON("controller", hosts.first ?? "127.0.0.1", 8000, peer: nil).replacing("\n  ", with: "\n")
         let security = hosts.isEmpty ? "" : ", \"security_folder\": \"\(securityDir)\""
         let volatile = isVolatile ? ", \"allow_volatile_storage\": true" : ""
         let isolation = nodesPerHost > 1 ? ", \"isolate_zones\": true" : ""
         let bootstrap = manualBootstrap ? ", \"allow_bootstrap\": false" : ""
-        let partitions: Int = partitions ?? (count <= 8 ? 64 : count <= 32 ? 256 : 512)
+        let partitions: Int = partitions ?? (nodeCount <= 8 ? 64 : nodeCount <= 32 ? 256 : 512)
         return """
             {
               "cluster": { "name": "\(name)", "partitions": \(partitions)\(security)\(volatile)\(isolation)\(bootstrap) },
               "controller": \(controller),
               "nodes": [
-                \(members.joined(separator: ",\n    "))
+                \(nodeEntries.joined(separator: ",\n    "))
               ]
             }
 

@@ -7,7 +7,7 @@ struct Manual: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Print the man page in roff format.", shouldDisplay: false)
 
-    private static let files: Reference.Entries = [
+    private static let files: HelpTables.Entries = [
         ("./cluster.json", "The configuration that `kv init` creates. Pass it with --config."),
         ("./data/", "The data directories and logs of the built-in configuration."),
         ("/etc/kv/cluster.json", "The configuration that the systemd units read."),
@@ -27,9 +27,9 @@ struct Manual: AsyncParsableCommand {
         ]
         for command in KV.children { lines += section(command, parent: "kv") }
         for (title, entries) in [
-            ("EXIT STATUS", Reference.exitStatus), ("ENVIRONMENT", Reference.environment), ("FILES", files),
+            ("EXIT STATUS", HelpTables.exitStatus), ("ENVIRONMENT", HelpTables.environment), ("FILES", files),
         ] {
-            lines += [".SH \(title)"] + list(entries)
+            lines += [".SH \(title)"] + definitionList(entries)
         }
         return lines.joined(separator: "\n")
     }
@@ -37,7 +37,7 @@ struct Manual: AsyncParsableCommand {
     private static func section(_ command: any ParsableCommand.Type, parent: String) -> [String] {
         let configuration = command.configuration
         guard configuration.shouldDisplay else { return [] }
-        let title = "\(parent) \(command.spelling)"
+        let title = "\(parent) \(command.commandLineName)"
         var lines = [
             ".SS \(title)", "\\fB\(escaped(KV.usageString(for: command)))\\fR", ".PP", escaped(configuration.abstract),
         ]
@@ -47,14 +47,14 @@ struct Manual: AsyncParsableCommand {
             lines.append(".PP")
             lines += paragraph.hasPrefix(" ") ? [".nf"] + text + [".fi"] : text
         }
-        lines += list(parameters(of: command))
+        lines += definitionList(parameters(of: command))
         for child in command.children { lines += section(child, parent: title) }
         return lines
     }
 
     /// Reads a command's parameters from its unwrapped help text, because ArgumentParser has no stable API for them.
-    private static func parameters(of command: any ParsableCommand.Type) -> Reference.Entries {
-        var entries: Reference.Entries = []
+    private static func parameters(of command: any ParsableCommand.Type) -> HelpTables.Entries {
+        var entries: HelpTables.Entries = []
         for block in KV.helpMessage(for: command, columns: 10_000).split(separator: "\n\n")
         where block.hasPrefix("ARGUMENTS:") || block.hasPrefix("OPTIONS:") {
             for line in block.split(separator: "\n").dropFirst() {
@@ -70,7 +70,7 @@ struct Manual: AsyncParsableCommand {
         return entries.filter { !$0.term.hasSuffix("--help") }
     }
 
-    private static func list(_ entries: Reference.Entries) -> [String] {
+    private static func definitionList(_ entries: HelpTables.Entries) -> [String] {
         entries.flatMap { [".TP", "\\fB\(escaped($0.term))\\fR", escaped($0.meaning)] }
     }
 

@@ -18,8 +18,8 @@ struct Moves: AsyncParsableCommand {
         let response = try await client.request(.get, "/partitions")
         if output.output == .json { return response.printJSON() }
         let document = try client.decode(PartitionsDocument.self, from: response)
-        for work in document.work { Output.line(Moves.line(work)) }
-        if let waiting = try await client.document("/health", as: HealthDocument.self).waitingForSpace {
+        for work in document.work { Output.line(Moves.progressLine(work)) }
+        if let waiting = try await client.fetchDocument("/health", as: HealthDocument.self).waitingForSpace {
             Output.line(Terminal.printable(waiting.text("must wait")))
         }
         let moving = document.partitions.filter { $0.previous != nil || $0.progress != nil }
@@ -30,14 +30,16 @@ struct Moves: AsyncParsableCommand {
         }
         var table = Table("partition", "from", "to", "copied by", "keys", "left", "bytes", "left", "time left")
         for partition in moving {
-            let old = partition.previous ?? partition.members
+            let oldMembers = partition.previous ?? partition.members
             let progress = partition.progress
             table.add(
-                String(partition.partition), old.filter { !partition.members.contains($0) }.joined(separator: " "),
-                partition.members.filter { !old.contains($0) }.joined(separator: " "), partition.leader ?? "none",
+                String(partition.partition),
+                oldMembers.filter { !partition.members.contains($0) }.joined(separator: " "),
+                partition.members.filter { !oldMembers.contains($0) }.joined(separator: " "),
+                partition.leader ?? "none",
                 progress.map { String($0.keys) } ?? "-", progress.map { String($0.keysLeft) } ?? "-",
                 progress.map { String($0.bytes) } ?? "-", progress.map { String($0.bytesLeft) } ?? "-",
-                progress?.msLeft.map(Moves.seconds) ?? "-")
+                progress?.msLeft.map(Moves.secondsText) ?? "-")
         }
         table.print()
         if document.summary.waiting > 0 {
@@ -46,14 +48,15 @@ struct Moves: AsyncParsableCommand {
     }
 
     /// Describes the progress of one data movement, such as a drain, in a line of text.
-    static func line(_ work: PartitionsDocument.Work) -> String {
-        let what = work.node.map { "\(work.kind) of \(Terminal.printable($0))" } ?? work.kind
-        let left = work.msLeft.map { ", about \(seconds($0)) left" } ?? ""
-        return "\(what): \(work.partitions - work.partitionsLeft) of \(work.partitions) partitions, \(work.keys) keys, "
-            + "\(work.bytes) bytes in \(seconds(work.runningMs))\(left)"
+    static func progressLine(_ work: PartitionsDocument.Work) -> String {
+        let subject = work.node.map { "\(work.kind) of \(Terminal.printable($0))" } ?? work.kind
+        let timeLeftText = work.msLeft.map { ", about \(secondsText($0)) left" } ?? ""
+        return
+            "\(subject): \(work.partitions - work.partitionsLeft) of \(work.partitions) partitions, \(work.keys) keys, "
+            + "\(work.bytes) bytes in \(secondsText(work.runningMs))\(timeLeftText)"
     }
 
-    private static func seconds(_ milliseconds: Int) -> String {
+    private static func secondsText(_ milliseconds: Int) -> String {
         milliseconds < 10_000 ? "\(milliseconds / 1000).\(milliseconds / 100 % 10) s" : "\(milliseconds / 1000) s"
     }
 }

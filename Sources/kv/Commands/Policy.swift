@@ -28,10 +28,10 @@ struct Policy: AsyncParsableCommand {
     @Flag(help: "Explain the change without applying it.") var dryRun: Bool = false
     @Flag(help: "Delete replicas without asking. Only a terminal is asked.") var yes: Bool = false
 
-    private var isChange: Bool { replicas != nil || writeQuorum != nil || readQuorum != nil }
+    private var requestsChange: Bool { replicas != nil || writeQuorum != nil || readQuorum != nil }
 
     func validate() throws {
-        guard isChange || !dryRun && !yes else {
+        guard requestsChange || !dryRun && !yes else {
             throw ValidationError("--dry-run and --yes need --replicas, --write-quorum or --read-quorum")
         }
     }
@@ -39,26 +39,28 @@ struct Policy: AsyncParsableCommand {
     func run() async throws {
         let client: CommandClient = target.controller()
         let response: ServerResponse = try await client.request(.get, "/policy")
-        guard isChange else { return try show(response, client) }
+        guard requestsChange else { return try show(response, client) }
         let current: PolicyDocument = try client.decode(PolicyDocument.self, from: response)
-        let wanted: ReplicationPolicy = try wanted(after: current)
-        let plan: ServerResponse? = try await plan(for: wanted, client)
+        let requested: ReplicationPolicy = try requestedPolicy(basedOn: current)
+        let plan: ServerResponse? = try await fetchPlan(for: requested, client)
         if dryRun, output.output == .json, let plan { return plan.printJSON() }
         let document: PolicyPlanDocument? = try plan.map { try client.decode(PolicyPlanDocument.self, from: $0) }
         let lines: [String] =
-            ["now: \(current.text)", "new: \(wanted.text)"] + (document.map { Self.explain($0, wanted) } ?? [])
+            ["now: \(current.text)", "new: \(requested.text)"] + (document.map { Self.explain($0, requested) } ?? [])
         lines.forEach(dryRun ? Output.line : Output.note)
         guard !dryRun else { return Output.note("dry run: nothing was changed") }
-        if document.map({ $0.removed > $0.added }) ?? (wanted.replicas < current.replicas), !yes { try confirm() }
+        if document.map({ $0.removed > $0.added }) ?? (requested.replicas < current.replicas), !yes {
+            try confirmReplicaDeletion()
+        }
         let body = PolicyDocument.UpdateBody(
-            replicas: wanted.replicas, writeQuorum: wanted.write, readQuorum: wanted.read)
+            replicas: requested.replicas, writeQuorum: requested.write, readQuorum: requested.read)
         try show(
             try await client.request(
                 .put, "/policy", headers: [("Content-Type", "application/json")],
                 body: Array(try JSONEncoder().encode(body))), client)
     }
 
-    private func wanted(after current: PolicyDocument) throws(CommandFailure) -> ReplicationPolicy {
+    private func requestedPolicy(basedOn current: PolicyDocument) throws(CommandFailure) -> ReplicationPolicy {
         let majority: Int? = replicas.map { $0 / 2 + 1 }
         do {
             return try ReplicationPolicy(
@@ -71,22 +73,22 @@ struct Policy: AsyncParsableCommand {
 
     /// Fetches the plan for a policy change. Returns `nil` if the controller is older than 0.4.0, so that the policy
     /// can still be changed during an upgrade.
-    private func plan(for policy: ReplicationPolicy, _ client: CommandClient) async throws -> ServerResponse? {
+    private func fetchPlan(for policy: ReplicationPolicy, _ client: CommandClient) async throws -> ServerResponse? {
         let path: String =
             "/policy/plan?replicas=\(policy.replicas)&write_quorum=\(policy.write)&read_quorum=\(policy.read)"
         do {
             return try await client.request(.get, path)
         } catch {
-            guard error.status == 404 else { throw error }
+            guard error.httpStatus == 404 else { throw error }
             guard dryRun else { return nil }
             throw CommandFailure(.error, "this controller cannot explain a change; upgrade it, or omit --dry-run")
         }
     }
 
     static func explain(_ plan: PolicyPlanDocument, _ policy: ReplicationPolicy) -> [String] {
-        let (copies, failures): (Int, Int) = (plan.redundancy.copies, plan.redundancy.nodeFailures)
-        let (disks, reads): (Int, Int) = (
-            policy.writeQuorum(of: copies) - 1, copies - policy.readQuorum(of: copies)
+        let (replicaCount, toleratedFailures): (Int, Int) = (plan.redundancy.copies, plan.redundancy.nodeFailures)
+        let (toleratedDiskLosses, toleratedReadFailures): (Int, Int) = (
+            policy.writeQuorum(of: replicaCount) - 1, replicaCount - policy.readQuorum(of: replicaCount)
         )
         let moves: [String?] = [
             plan.added > 0 ? "adds \(counted(plan.added, "replica")) (about \(Wording.bytes(plan.bytes)))" : nil,
@@ -95,10 +97,11 @@ struct Policy: AsyncParsableCommand {
         let change: String = moves.compactMap { $0 }.joined(separator: " and ")
         return [
             "reads and writes will survive \(plan.redundancy.failuresText)",
-            reads > failures
-                ? "reads will survive \(counted(reads, "node failure")) wherever the leader is spared" : nil,
-            disks > 0
-                ? "acknowledged writes will survive the loss of \(counted(disks, "disk"))"
+            toleratedReadFailures > toleratedFailures
+                ? "reads will survive \(counted(toleratedReadFailures, "node failure")) wherever the leader is spared"
+                : nil,
+            toleratedDiskLosses > 0
+                ? "acknowledged writes will survive the loss of \(counted(toleratedDiskLosses, "disk"))"
                 : "the loss of a single disk can lose acknowledged writes",
             "the change affects \(counted(plan.partitions, "partition")), and \(change.isEmpty ? "moves no data" : change)",
             plan.waitingForSpace.map { Terminal.printable($0.text("would wait")) },
@@ -106,7 +109,7 @@ struct Policy: AsyncParsableCommand {
     }
 
     /// Prompts for confirmation, but only on a terminal, so that existing scripts keep working.
-    private func confirm() throws(CommandFailure) {
+    private func confirmReplicaDeletion() throws(CommandFailure) {
         guard isatty(STDIN_FILENO) == 1, Terminal.Stream.error.isTerminal else { return }
         Terminal.write(Array("Delete these replicas? [y/N] ".utf8), to: .error)
         guard ["y", "yes"].contains(readLine()?.trimming(where: \.isWhitespace).lowercased()) else {

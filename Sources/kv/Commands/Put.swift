@@ -55,7 +55,7 @@ struct Put: AsyncParsableCommand {
         if ifAbsent { headers.append(("if-none-match", "*")) }
         if let ifVersion { headers.append(("if-match", "\"\(ifVersion)\"")) }
         let path = try target.target(key, [("ttl", ttl.map { String($0.seconds) }), ("node", node)])
-        var body = try value.map { try ValueSource($0).bytes() } ?? ValueSource.omitted()
+        var body = try value.map { try ValueSource($0).bytes() } ?? ValueSource.readOmittedValue()
         if !records.isRaw {
             try await RedisWriteGuard(reader: reader).checkWrite(key, value: body, replaces: !ifAbsent)
         }
@@ -63,13 +63,13 @@ struct Put: AsyncParsableCommand {
             body = Array(#"{"keep_ttl":true,"encoding":"base64","value":"\#(Data(body).base64EncodedString())"}"#.utf8)
         }
         let response = try await client.request(.put, path, headers: headers, body: body)
-        try client.printWritten(response, output.output ?? .raw) { $0.version }
+        try client.printWriteResult(response, output.output ?? .raw) { $0.version }
     }
 }
 
 extension CommandClient {
     /// Prints the result of a write. `raw` returns the text to print in the raw output format.
-    func printWritten(
+    func printWriteResult(
         _ response: ServerResponse, _ format: OutputFormat, raw: (WriteResultDocument) -> String
     ) throws(CommandFailure) {
         if format == .json { return response.printJSON() }

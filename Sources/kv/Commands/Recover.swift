@@ -54,11 +54,11 @@ struct Recover: AsyncParsableCommand {
     func run() async throws {
         var target = target
         // The server waits for unresponsive nodes, so this request needs a longer timeout.
-        if target.timeout < 30_000 { target.requestedTimeout = DurationArgument(seconds: 30) }
+        if target.timeoutMilliseconds < 30_000 { target.requestedTimeout = DurationArgument(seconds: 30) }
         let client = target.controller()
         let parameters: [(String, String?)] =
             [("accept_loss", acceptLoss ? "true" : nil), ("plan", plan)]
-            + (lists + [("stopped", stopped)]).map { ($0, $1.isEmpty ? nil : $1.joined(separator: ",")) }
+            + (nodeLists + [("stopped", stopped)]).map { ($0, $1.isEmpty ? nil : $1.joined(separator: ",")) }
         let response: ServerResponse
         do throws(CommandFailure) {
             response = try await client.request(yes ? .post : .get, target.query("/recover", parameters))
@@ -70,7 +70,9 @@ struct Recover: AsyncParsableCommand {
         var table = Table("node", "state", "map", "keys")
         for node in document.nodes {
             let state: String? = node.empty == true ? "running without data" : Recover.stateLabels[node.state.rawValue]
-            table.add(node.name, state ?? node.state.rawValue, Recover.text(node.mapEpoch), Recover.text(node.keys))
+            table.add(
+                node.name, state ?? node.state.rawValue, Recover.numberText(node.mapEpoch),
+                Recover.numberText(node.keys))
         }
         table.print()
         let unverified: [String] = document.nodes.filter { $0.state == .unverified }.map { Terminal.printable($0.name) }
@@ -84,16 +86,19 @@ struct Recover: AsyncParsableCommand {
         if !document.incomplete.isEmpty {
             Output.line("transactions may be incomplete in these partitions: \(Wording.ranges(document.incomplete))")
         }
-        (document.done ? result(document) : description(document)).forEach(Output.line)
+        (document.done ? resultLines(document) : planLines(document)).forEach(Output.line)
     }
 
-    private var lists: [(String, [String])] { [("restored", restored), ("include", include), ("exclude", exclude)] }
+    /// The nodes that the operator named, each list with the name of its query parameter.
+    private var nodeLists: [(String, [String])] {
+        [("restored", restored), ("include", include), ("exclude", exclude)]
+    }
 
     private static let stateLabels = [
         "answered": "responded", "put_back": "restored from backup", "silent": "not responding",
     ]
 
-    private static func text(_ number: UInt64?) -> String { number.map { String($0) } ?? "-" }
+    private static func numberText(_ number: UInt64?) -> String { number.map { String($0) } ?? "-" }
 
     private func advice(_ document: RecoveryDocument) -> PlanAdvice {
         var request = RecoveryRequest(restored: restored)
@@ -101,17 +106,17 @@ struct Recover: AsyncParsableCommand {
         return PlanAdvice(document, request)
     }
 
-    private func result(_ document: RecoveryDocument) -> [String] {
+    private func resultLines(_ document: RecoveryDocument) -> [String] {
         let summary: String =
             "cluster \(Terminal.printable(document.cluster)) was recovered: resyncing "
             + "\(counted(document.partitions, "partition")); run `kv status --wait 60` to wait until it is healthy"
         let steps: [String] = document.advice?.flatMap { $0.lines(for: target) } ?? []
-        return advice(document).losses + [summary] + (steps.isEmpty ? [] : ["what to do next:"] + steps)
+        return advice(document).lossDescriptions + [summary] + (steps.isEmpty ? [] : ["what to do next:"] + steps)
     }
 
-    private func description(_ document: RecoveryDocument) -> [String] {
+    private func planLines(_ document: RecoveryDocument) -> [String] {
         guard document.needed || !document.incomplete.isEmpty else { return ["no recovery is needed"] }
-        var lines: [String] = advice(document).losses
+        var lines: [String] = advice(document).lossDescriptions
         if lines.isEmpty {
             lines.append("no acknowledged writes are missing from any of the \(document.partitions) partitions")
         }
@@ -130,21 +135,23 @@ struct Recover: AsyncParsableCommand {
         // Leave out the step that applies the plan, because the last line shows it.
         let alternatives: [String] =
             document.advice?.filter { $0.when != .areStopped }.flatMap { $0.lines(for: target) } ?? []
-        return lines.map { Terminal.printable($0) } + alternatives + conditions(document).map { Terminal.printable($0) }
+        return lines.map { Terminal.printable($0) } + alternatives
+            + closingLines(document).map { Terminal.printable($0) }
     }
 
-    private func conditions(_ document: RecoveryDocument) -> [String] {
+    /// Returns the end of the printed plan: its consequences, the nodes to stop first, and the command that applies it.
+    private func closingLines(_ document: RecoveryDocument) -> [String] {
         var lines: [String] = []
         if let partitions = document.withoutQuorum {
             lines.append("\(counted(partitions.count, "partition")) will continue with the intact replicas alone")
         }
         if !document.nodesToStop.isEmpty {
-            let isController: Bool = document.incomplete.isEmpty && document.withoutQuorum == nil
+            let isControllerRecovery: Bool = document.incomplete.isEmpty && document.withoutQuorum == nil
             lines += [
                 "\(document.processesToStop) must be stopped, because a node that is only cut off "
-                    + "could \(isController ? "run a second controller" : "serve stale reads")",
+                    + "could \(isControllerRecovery ? "run a second controller" : "serve stale reads")",
                 "if a node still has its data, bring it back instead of recovering"
-                    + (isController ? "" : "; afterwards it can return only as a new, empty member"),
+                    + (isControllerRecovery ? "" : "; afterwards it can return only as a new, empty member"),
             ]
         }
         if let remark = advice(document).noteOnUnnamedNodes { lines.append(remark) }

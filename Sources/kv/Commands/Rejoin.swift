@@ -50,14 +50,14 @@ struct Rejoin: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let directory = ExistingDirectory(path: DataDirectory.canonicalPath(of: dataDir))
-        try directory.check()
+        let directory = RejoiningDirectory(path: DataDirectory.canonicalPath(of: dataDir))
+        try directory.requireUsable()
         if asNew, try directory.hasData() { try await requireNonMember(directory) }
-        let isNew: Bool = !FileManager.default.fileExists(atPath: directory.path)
-        if let aside = try directory.mark(peers: addresses, movingDataAside: asNew) {
-            Output.note("moved the data of \(name) to \(aside); delete it once nothing is missing")
+        let isNewDirectory: Bool = !FileManager.default.fileExists(atPath: directory.path)
+        if let movedDataPath = try directory.markAsMember(peers: addresses, movingDataAside: asNew) {
+            Output.note("moved the data of \(name) to \(movedDataPath); delete it once nothing is missing")
         }
-        if isNew {
+        if isNewDirectory {
             Output.note("created \(directory.path), which did not exist; check that \(name) uses this directory")
         }
         Output.note("\(name) can now be started as usual, and will not create a cluster")
@@ -65,7 +65,7 @@ struct Rejoin: AsyncParsableCommand {
 
     /// Throws unless the data may be moved aside: the data must belong to `name`, and the cluster must have dropped
     /// that node. This protects against a command that is mistyped, or is pasted again after the node has rejoined.
-    private func requireNonMember(_ directory: ExistingDirectory) async throws {
+    private func requireNonMember(_ directory: RejoiningDirectory) async throws {
         if name == "controller" {
             guard try directory.hasJournal() else { return }
             throw CommandFailure(
@@ -83,7 +83,7 @@ struct Rejoin: AsyncParsableCommand {
         let client = CommandClient(urls.map { Endpoint(url: $0, timeout: .seconds(6)) }, to: .controller)
         let node: NodeDocument
         do {
-            node = try await client.document("/nodes/\(name.percentEncoded)", as: NodeDocument.self)
+            node = try await client.fetchDocument("/nodes/\(name.percentEncoded)", as: NodeDocument.self)
         } catch {
             throw CommandFailure(
                 .error,

@@ -19,9 +19,9 @@ struct Remove: AsyncParsableCommand {
     func run() async throws {
         let client = target.controller()
         let path = "/nodes/\(name.percentEncoded)"
-        let isNode = try await client.server().send(.get, path).status != 404
+        let nodeExists = try await client.server().send(.get, path).status != 404
         _ = try await client.request(.delete, path)
-        guard isNode else { return Output.note("the invitation for \(name) was withdrawn") }
+        guard nodeExists else { return Output.note("the invitation for \(name) was withdrawn") }
         Output.note("\(name) will be removed once its replicas have moved; run `kv moves` to see the progress")
     }
 }

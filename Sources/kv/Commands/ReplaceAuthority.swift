@@ -4,6 +4,7 @@ import KVConfiguration
 import KVSecurity
 
 extension Security {
+    /// `kv security replace-ca`
     struct ReplaceAuthority: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "replace-ca", abstract: "Replace the CA without restarting the cluster.",
@@ -25,14 +26,14 @@ extension Security {
         func run() async throws {
             let (cluster, directory) = try place.load()
             guard finish else {
-                try directory.addAuthority(cluster: cluster.name)
+                try directory.addSigningCA(cluster: cluster.name)
                 return Output.note(
                     """
                     added a new CA to \(directory.path)/ca.crt. Copy this file to every machine and every client, and \
                     only then run `kv security init --renew`
                     """)
             }
-            try directory.removeOldAuthorities(members: try directory.processes(of: cluster).map(\.name))
+            try directory.removeOldCAs(members: try directory.processes(of: cluster).map(\.name))
             Output.note(
                 "\(directory.path)/ca.crt contains only the new CA. Copy this file to every machine and every client")
         }
@@ -42,11 +43,13 @@ extension Security {
 extension SecurityDirectory {
     /// Warns if the CA expires before a new certificate would.
     /// - Throws: if the CA has expired, because no process would accept the certificate.
-    func checkAuthority() throws {
-        let (end, now) = (try caExpiry(), Date())
-        let (day, advice) = (end.ISO8601Format().prefix(10), "replace it with `kv security replace-ca`")
-        guard end > now else { throw CommandFailure(.error, "the CA in \(path)/ca.crt expired on \(day); \(advice)") }
-        guard end < now + SecurityDirectory.certificateLifetime else { return }
+    func checkCAExpiry() throws {
+        let (expiresAt, now) = (try caExpiry(), Date())
+        let (day, advice) = (expiresAt.ISO8601Format().prefix(10), "replace it with `kv security replace-ca`")
+        guard expiresAt > now else {
+            throw CommandFailure(.error, "the CA in \(path)/ca.crt expired on \(day); \(advice)")
+        }
+        guard expiresAt < now + SecurityDirectory.certificateLifetime else { return }
         Output.note("warning: the CA expires on \(day), and all its certificates with it; \(advice)")
     }
 }

@@ -73,17 +73,17 @@ struct RestoreSnapshot: AsyncParsableCommand {
 
     func run() async throws {
         let input = try SnapshotInput(file)
-        let directory: String = tempDir ?? TargetOptions.variable("TMPDIR") ?? "/tmp"
-        let cluster = try await RestoreTarget(target, temporaryDirectory: directory)
-        let source = try RestoreSource(input, temporaryDirectory: directory)
+        let temporaryDirectory: String = tempDir ?? TargetOptions.environmentVariable("TMPDIR") ?? "/tmp"
+        let cluster = try await RestoreTarget(target, temporaryDirectory: temporaryDirectory)
+        let source = try RestoreSource(input, temporaryDirectory: temporaryDirectory)
         let selection = try partitions.map { try PartitionSelection($0, of: cluster.support?.partitions) }
         // By default, a restore that is limited to a prefix or to some partitions leaves the tokens unchanged, because
         // restoring some keys should not change who has access.
-        let plan = try await SnapshotTokens(target).plan(
-            source.head.tokens, choice: tokens ?? (prefix ?? partitions).map { _ in false })
+        let tokenPlan = try await SnapshotTokens(target).plan(
+            source.head.tokens, tokensFlag: tokens ?? (prefix ?? partitions).map { _ in false })
         let restore = Restore(
             source, into: cluster, mode: replace ? .replace : overwrite ? .overwrite : .keep,
-            prefix: try scope(of: source.head), partitions: selection, tokens: plan)
+            prefix: try effectivePrefix(of: source.head), partitions: selection, tokens: tokenPlan)
         guard dryRun || replace && !yes else {
             return try await restore.run(above: above.flatMap { KVProtocols.Version($0) }?.ballot.counter)
         }
@@ -96,16 +96,16 @@ struct RestoreSnapshot: AsyncParsableCommand {
 
     /// Returns the prefix of the keys to restore: the longer of `--prefix` and the prefix that the snapshot was saved
     /// with. The snapshot has no information about keys outside its prefix.
-    private func scope(of head: SnapshotHead) throws(CommandFailure) -> [UInt8] {
+    private func effectivePrefix(of head: SnapshotHead) throws(CommandFailure) -> [UInt8] {
         guard !replace || head.source == .cluster else {
             throw CommandFailure(
                 .error,
                 "cannot use --replace with a snapshot of one node, because it would delete the keys of other nodes; "
                     + "use --overwrite, or restore into a new cluster")
         }
-        let (saved, wanted): ([UInt8], [UInt8]) = (Array(head.prefix.utf8), Array((prefix ?? "").utf8))
-        if saved.starts(with: wanted) { return saved }
-        if wanted.starts(with: saved) { return wanted }
+        let (saved, requested): ([UInt8], [UInt8]) = (Array(head.prefix.utf8), Array((prefix ?? "").utf8))
+        if saved.starts(with: requested) { return saved }
+        if requested.starts(with: saved) { return requested }
         throw CommandFailure(
             .error,
             "the snapshot has only keys with the prefix \(ImportReport.quoted(saved)); change or omit --prefix")

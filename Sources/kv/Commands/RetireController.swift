@@ -23,17 +23,18 @@ struct RetireController: AsyncParsableCommand {
         }
         let client = target.controller()
         _ = try await client.request(.post, "/controller/retire")
-        let active: String = try await Retry(for: .seconds(60)).run(
+        let controllerNode: String = try await Retry(for: .seconds(60)).run(
             explanation: { "\($0); keep the retired controller running, check `kv status` and run this command again" },
             {
-                guard let active = try await client.document("/health", as: HealthDocument.self).active else {
+                guard let controllerNode = try await client.fetchDocument("/health", as: HealthDocument.self).active
+                else {
                     throw CommandFailure(.error, "no node has taken over yet", isTransient: true)
                 }
-                return active
+                return controllerNode
             })
         Output.note(
             """
-            the controller now runs on \(Terminal.printable(active)). Point clients at the nodes' control ports, stop \
+            the controller now runs on \(Terminal.printable(controllerNode)). Point clients at the nodes' control ports, stop \
             the old controller, and set "controller": {"embedded": true} in the configuration
             """)
     }

@@ -74,17 +74,17 @@ struct RunNode: AsyncParsableCommand {
         }
     }
 
-    private func load(_ overrides: Overrides) async throws -> ClusterConfiguration {
+    private func loadConfiguration(_ overrides: Overrides) async throws -> ClusterConfiguration {
         guard let data = overrides[.nodeData], !data.isEmpty else {
             guard join == nil else { throw ValidationError("--join requires --data-dir") }
             return try server.load(overrides)
         }
         let directory = JoinedDirectory(data)
-        var absolute = overrides
-        absolute.set(.nodeData, to: directory.path, flag: "--data-dir")
+        var resolvedOverrides = overrides
+        resolvedOverrides.set(.nodeData, to: directory.path, flag: "--data-dir")
         if let join {
             return try await NodeJoin(
-                source: join, directory: directory, overrides: absolute, weight: weight,
+                source: join, directory: directory, overrides: resolvedOverrides, weight: weight,
                 backendOptions: BackendOption.parse(option, plugin: plugin)
             ).run()
         }
@@ -96,7 +96,7 @@ struct RunNode: AsyncParsableCommand {
         }
         guard directory.hasJoined, server.configuration.config == nil else { return try server.load(overrides) }
         var saved = try directory.configuration()
-        return try saved.apply(absolute, knownBackends: BackendRegistry.standard)
+        return try saved.apply(resolvedOverrides, knownBackends: BackendRegistry.standard)
     }
 
     func run() async throws {
@@ -112,7 +112,7 @@ struct RunNode: AsyncParsableCommand {
         if let zone { overrides.set(.nodeZone, to: zone, flag: "--zone") }
         if let backend { overrides.set(.nodeBackendType, to: backend, flag: "--backend") }
         if plugin != nil { overrides.set(.nodeBackendType, to: "plugin", flag: "--plugin") }
-        let cluster = try await load(overrides)
+        let cluster = try await loadConfiguration(overrides)
         let names = cluster.nodes.map(\.name).joined(separator: ", ")
         guard let name = overrides.node ?? (cluster.nodes.count == 1 ? cluster.nodes[0].name : nil) else {
             throw CommandFailure(.error, "no node name was specified; set --name or KV_NODE_NAME to one of: \(names)")
@@ -123,18 +123,18 @@ struct RunNode: AsyncParsableCommand {
         ProcessLimits.prepare()
         try await NodeAssembly(
             cluster: cluster, configuration: node, owner: .process(stopsOnEndOfInput: server.stopOnEndOfInput),
-            logger: ProcessLog.logger(node.log), arguments: arguments(of: node, overrides)
+            logger: ProcessLogHandler.logger(node.log), arguments: launchArguments(of: node, overrides)
         ).run()
     }
 
     /// Returns the command-line options for those of the node's listeners that differ from the defaults of
     /// `kv node --join`, so that a replacement node gets the same listeners.
-    private static func listeners(of node: NodeConfiguration) -> [String] {
-        let all: [(option: String, address: NetworkAddress?, standard: Int?)] = [
+    private static func listenerOptions(of node: NodeConfiguration) -> [String] {
+        let candidates: [(option: String, address: NetworkAddress?, standard: Int?)] = [
             ("--listen", node.listen, 8001), ("--peer-listen", node.peerListen, 9001),
             ("--control-listen", node.control?.listen, 8000), ("--redis-listen", node.redis.first?.listen, nil),
         ]
-        let options: [String] = all.flatMap { option, address, standard -> [String] in
+        let options: [String] = candidates.flatMap { option, address, standard -> [String] in
             guard let address, address.isLoopback || address.host != node.advertise.host || address.port != standard
             else { return [] }
             return [option, address.description]
@@ -145,12 +145,12 @@ struct RunNode: AsyncParsableCommand {
     /// Returns the arguments of `kv node` that start this node. The cluster shows them to the operator if the node is
     /// down; see `NodeLaunch.arguments`. The paths are absolute, because the operator may run the command in any
     /// directory.
-    private func arguments(of node: NodeConfiguration, _ overrides: Overrides) -> [String] {
-        let directory: [String] = ["--data-dir", DataDirectory.canonicalPath(of: node.backend.path)]
-        if JoinedDirectory(node.backend.path).hasJoined { return directory + Self.listeners(of: node) }
-        let file: [String] =
+    private func launchArguments(of node: NodeConfiguration, _ overrides: Overrides) -> [String] {
+        let dataDirOption: [String] = ["--data-dir", DataDirectory.canonicalPath(of: node.backend.path)]
+        if JoinedDirectory(node.backend.path).hasJoined { return dataDirOption + Self.listenerOptions(of: node) }
+        let configOption: [String] =
             server.configuration.path(overrides).map { ["--config", URL(fileURLWithPath: $0).path] } ?? []
-        let isImplied: Bool = overrides[.nodeData] == nil && node.backend.path.hasPrefix("/")
-        return file + ["--name", node.name] + (isImplied ? [] : directory)
+        let configurationDeterminesDirectory: Bool = overrides[.nodeData] == nil && node.backend.path.hasPrefix("/")
+        return configOption + ["--name", node.name] + (configurationDeterminesDirectory ? [] : dataDirOption)
     }
 }

@@ -30,20 +30,21 @@ struct RunSession: AsyncParsableCommand {
         help: ArgumentHelp(
             "Up to 1000 keys with values of up to 64 KiB, and after -- the command and its arguments.",
             valueName: "key=value"))
+    /// All positional arguments: the `key=value` pairs, followed by the command and its arguments.
     var words: [String] = []
 
     /// The command to run and its arguments, which follow `--`. They come from the raw command line, because
     /// ArgumentParser allows only one list of arguments, and does not report where the `--` was.
     private var command: [String] { Array(RawArguments.all.drop { $0 != "--" }.dropFirst()) }
-    private var entries: [String] { words.dropLast(command.count) }
-    private var lifetime: Duration { .milliseconds(ttl.milliseconds) }
+    private var keyValueArguments: [String] { words.dropLast(command.count) }
+    private var ttlDuration: Duration { .milliseconds(ttl.milliseconds) }
 
     func validate() throws {
-        guard !entries.isEmpty, !command.isEmpty else {
+        guard !keyValueArguments.isEmpty, !command.isEmpty else {
             throw ValidationError("a key and a command are required; use kv session KEY=VALUE... -- COMMAND")
         }
         let pairs = try pairs()
-        do throws(StoreError) { try StoreSession.validate(ttl: lifetime, pairs) } catch {
+        do throws(StoreError) { try StoreSession.validate(ttl: ttlDuration, pairs) } catch {
             throw ValidationError(error.message)
         }
     }
@@ -51,7 +52,7 @@ struct RunSession: AsyncParsableCommand {
     func run() async throws {
         let child = try GuardedCommand(command, grace: .seconds(10))
         try await child.exit {
-            let opening = Task { try await open() }
+            let opening = Task { try await openSession() }
             child.onInterruption { opening.cancel() }
             let session = try await opening.value
             let result = await Task { try await child.run(under: session, on: globalConcurrentExecutor) }.result
@@ -60,13 +61,13 @@ struct RunSession: AsyncParsableCommand {
         }
     }
 
-    private func open() async throws -> StoreSession {
+    private func openSession() async throws -> StoreSession {
         let reader = KeyReader(target)
         let pairs = try pairs()
         for (key, value) in pairs where !records.isRaw {
             try await RedisWriteGuard(reader: reader).checkWrite(key, value: value)
         }
-        let session = try StoreSession(try await reader.client.store(), ttl: lifetime)
+        let session = try StoreSession(try await reader.client.makeStoreClient(), ttl: ttlDuration)
         do { try await session.put(pairs: pairs) } catch {
             await close(session)
             throw error
@@ -80,6 +81,6 @@ struct RunSession: AsyncParsableCommand {
     }
 
     private func pairs() throws -> [(String, [UInt8])] {
-        try entries.map { try Transact.pair($0, "kv session") }.map { ($0, Array($1.utf8)) }
+        try keyValueArguments.map { try Transact.splitKeyValue($0, "kv session") }.map { ($0, Array($1.utf8)) }
     }
 }

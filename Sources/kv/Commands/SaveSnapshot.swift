@@ -68,7 +68,7 @@ struct SaveSnapshot: AsyncParsableCommand {
         let output = try SnapshotOutput(file, replacing: force)
         let end: SnapshotEnd
         do {
-            end = if let folder { try saveDirectory(folder, to: output) } else { try await save(to: output) }
+            end = if let folder { try saveDirectory(folder, to: output) } else { try await saveFromCluster(to: output) }
             try output.finish()
         } catch {
             output.abandon()
@@ -87,13 +87,14 @@ struct SaveSnapshot: AsyncParsableCommand {
     }
 
     private func saveDirectory(_ path: String, to output: SnapshotOutput) throws -> SnapshotEnd {
-        let (place, partitions) = try BackendLocation.existing(path)
-        let head = SnapshotHead(source: .folder, name: place.path, createdAt: WallClock.milliseconds())
+        let (location, partitions) = try BackendLocation.readExisting(path)
+        let head = SnapshotHead(source: .folder, name: location.path, createdAt: WallClock.milliseconds())
         var writer = try SnapshotWriter(head, write: output.write)
         let bar = ProgressBar()
-        defer { bar.end() }
-        try DirectoryOwner.creatingFiles(asOwnerOf: place.path) {
-            try place.place(options: BackendOption.parse(option, plugin: plugin)).records(partitions) { page in
+        defer { bar.erase() }
+        try DirectoryOwner.creatingFiles(asOwnerOf: location.path) {
+            try location.conversionLocation(options: BackendOption.parse(option, plugin: plugin)).records(partitions) {
+                page in
                 for (key, record) in page { try writer.add(key, record) }
                 bar.show("saving", writer.counts.records, of: 0)
             }
@@ -101,9 +102,9 @@ struct SaveSnapshot: AsyncParsableCommand {
         return try writer.finish()
     }
 
-    private func save(to output: SnapshotOutput) async throws -> SnapshotEnd {
+    private func saveFromCluster(to output: SnapshotOutput) async throws -> SnapshotEnd {
         let client = target.client(node: node)
-        let health = try await client.document("/health", as: ClusterNameDocument.self)
+        let health = try await client.fetchDocument("/health", as: ClusterNameDocument.self)
         var head = SnapshotHead(
             source: node == nil ? .cluster : .node, name: node ?? health.cluster, createdAt: WallClock.milliseconds(),
             prefix: prefix ?? "")
@@ -119,6 +120,7 @@ struct SaveSnapshot: AsyncParsableCommand {
         return try await saveListing(head, from: client, to: output)
     }
 
+    /// Saves a point-in-time copy of each partition.
     private func savePartitions(
         _ head: SnapshotHead, _ support: BackupSupport, from client: CommandClient, to output: SnapshotOutput
     ) async throws -> SnapshotEnd {
@@ -126,30 +128,31 @@ struct SaveSnapshot: AsyncParsableCommand {
             client: client, target: target, prefix: prefix, temporaryDirectory: tempDir ?? output.temporaryDirectory,
             retry: Retry(for: SaveSnapshot.retryTimeout))
         let bar = ProgressBar()
-        defer { bar.end() }
-        var first = Optional(try await download.fetch(0) { bar.show("saving", $0, of: 0) })
+        defer { bar.erase() }
+        var firstPartition = Optional(try await download.fetch(0) { bar.show("saving", $0, of: 0) })
         var head = head
-        (head.isPointInTime, head.counter) = (true, first?.counter)
+        (head.isPointInTime, head.counter) = (true, firstPartition?.counter)
         var writer = try SnapshotWriter(head, write: output.write)
         // `take()` drops the reference to the first partition's pages, so that their temporary file is freed before the
         // next partition needs the space.
-        try first.take()?.pages.write(to: &writer)
+        try firstPartition.take()?.pages.write(to: &writer)
         for partition in 1..<support.partitions {
-            let saved = writer.counts.records
-            try await download.fetch(partition) { bar.show("saving", saved &+ $0, of: 0) }.pages.write(to: &writer)
+            let savedCount = writer.counts.records
+            try await download.fetch(partition) { bar.show("saving", savedCount &+ $0, of: 0) }.pages.write(to: &writer)
         }
         return try writer.finish()
     }
 
+    /// Saves the keys by listing them page by page, which does not give a point-in-time copy.
     private func saveListing(
         _ head: SnapshotHead, from client: CommandClient, to output: SnapshotOutput
     ) async throws -> SnapshotEnd {
         var writer = try SnapshotWriter(head, write: output.write)
         let bar = ProgressBar()
-        defer { bar.end() }
+        defer { bar.erase() }
         var cursor: String?
         repeat {
-            let page = try await page(after: cursor, from: client)
+            let page = try await fetchPage(after: cursor, from: client)
             for entry in page.keys { try SaveSnapshot.add(entry, to: &writer) }
             bar.show("saving", writer.counts.records, of: 0)
             cursor = page.nextCursor
@@ -157,21 +160,23 @@ struct SaveSnapshot: AsyncParsableCommand {
         return try writer.finish()
     }
 
-    private func page(after cursor: String?, from client: CommandClient) async throws -> KeysDocument {
+    private func fetchPage(after cursor: String?, from client: CommandClient) async throws -> KeysDocument {
         let path = target.query(
             "/keys",
             [
-                ("prefix", prefix), ("limit", String(List.pageLength)), ("cursor", cursor), ("values", "true"),
+                ("prefix", prefix), ("limit", String(List.keysPerPage)), ("cursor", cursor), ("values", "true"),
                 ("node", node), ("consistency", node == nil ? nil : "local"),
             ])
-        return try await SaveSnapshot.page(Retry(for: SaveSnapshot.retryTimeout)) {
-            try await client.document(path, as: KeysDocument.self)
+        return try await SaveSnapshot.fetchCompletePage(Retry(for: SaveSnapshot.retryTimeout)) {
+            try await client.fetchDocument(path, as: KeysDocument.self)
         }
     }
 
     /// Fetches a complete page. The request is repeated if a partition could not be listed.
-    static func page(_ retrier: Retry, fetchPage: () async throws -> KeysDocument) async throws -> KeysDocument {
-        try await retrier.run {
+    static func fetchCompletePage(_ retry: Retry, fetchPage: () async throws -> KeysDocument) async throws
+        -> KeysDocument
+    {
+        try await retry.run {
             "cannot save a complete snapshot: \($0); run `kv status` for details"
         } _: {
             let page = try await fetchPage()

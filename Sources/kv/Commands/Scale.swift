@@ -30,8 +30,8 @@ struct Scale: AsyncParsableCommand {
 
     func validate() throws {
         guard 1...NodeSet.maximumCount ~= count else { throw ValidationError("the count must be between 1 and 256") }
-        guard AccessToken.isName("\(name)-\(count)") else {
-            throw ValidationError("node names must have \(AccessToken.names)")
+        guard AccessToken.isValidName("\(name)-\(count)") else {
+            throw ValidationError("node names must have \(AccessToken.nameRequirements)")
         }
         if wait.seconds > 86_400 { throw ValidationError("--wait must be between 0 and 24h") }
     }

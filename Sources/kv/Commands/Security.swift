@@ -19,7 +19,7 @@ struct Security: AsyncParsableCommand {
             distributes the change.
             """,
         subcommands: [
-            Initialise.self, AddToken.self, RemoveToken.self, ListTokens.self, SaveTokens.self, RestoreTokens.self,
+            Initialize.self, AddToken.self, RemoveToken.self, ListTokens.self, SaveTokens.self, RestoreTokens.self,
             ReplaceAuthority.self,
         ])
 
@@ -42,7 +42,7 @@ struct Security: AsyncParsableCommand {
         }
     }
 
-    struct Initialise: AsyncParsableCommand {
+    struct Initialize: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "init",
             abstract: "Create the CA, process certificates and admin token if they are missing.",
@@ -55,7 +55,7 @@ struct Security: AsyncParsableCommand {
             let (cluster, directory) = try place.load()
             try directory.create()
             try directory.makeAuthority(cluster: cluster.name)
-            try directory.checkAuthority()
+            try directory.checkCAExpiry()
             for process in try directory.processes(of: cluster) {
                 let file = "\(directory.path)/\(process.name).crt"
                 if try directory.makeCertificate(process, renewing: renew) {
@@ -78,8 +78,8 @@ struct Security: AsyncParsableCommand {
                 """
                 \(directory.path) is ready. Configure clients with:
                   export KV_URL=\(cluster.consoleURLs.joined(separator: ",")) \
-                KV_CA=\(Wording.shellWord("\(directory.path)/ca.crt")) \
-                KV_TOKEN=$(cat \(Wording.shellWord("\(directory.path)/admin.token")))
+                KV_CA=\(Wording.shellQuoted("\(directory.path)/ca.crt")) \
+                KV_TOKEN=$(cat \(Wording.shellQuoted("\(directory.path)/admin.token")))
                 Each machine needs ca.crt, tokens.json, and the .crt and .key of its own processes. Keep \
                 ca.key off these machines.
                 """)
@@ -92,15 +92,15 @@ struct Security: AsyncParsableCommand {
             discussion: "Replaces any existing token with the same name.")
 
         @OptionGroup var options: TokenOptions
-        @Argument(help: "The token's name: \(AccessToken.names).") var name: String
+        @Argument(help: "The token's name: \(AccessToken.nameRequirements).") var name: String
         @Option(
             name: [.customLong("permissions"), .long],
             help: ArgumentHelp("The token's permissions: read, write or admin.", valueName: "level"),
-            transform: AddToken.rights(of:)) var rights =
+            transform: AddToken.parsePermissions(from:)) var rights =
             Grant.Rights.read
         @Option(help: "Restrict the token to keys with this prefix.") var prefix: String?
 
-        private static func rights(of text: String) throws -> Grant.Rights {
+        private static func parsePermissions(from text: String) throws -> Grant.Rights {
             guard let rights = Grant.Rights(rawValue: text) else {
                 throw ValidationError("expected read, write or admin")
             }
@@ -108,8 +108,8 @@ struct Security: AsyncParsableCommand {
         }
 
         func validate() throws {
-            guard AccessToken.isName(name) else {
-                throw ValidationError("invalid token name; use \(AccessToken.names)")
+            guard AccessToken.isValidName(name) else {
+                throw ValidationError("invalid token name; use \(AccessToken.nameRequirements)")
             }
             guard rights != .admin || prefix == nil else {
                 throw ValidationError("--prefix cannot be used with admin tokens, which apply to the whole cluster")
@@ -149,13 +149,14 @@ struct Security: AsyncParsableCommand {
         func run() async throws {
             let tokens: [TokensDocument.Token] = try await options.store().list()
             let needsIDs: Bool = Set(tokens.map(\.name)).count < tokens.count
-            let own: String? = ProcessInfo.processInfo.environment["KV_TOKEN"].map {
-                SHA256.hexadecimal(Array($0.utf8))
+            let currentTokenHash: String? = ProcessInfo.processInfo.environment["KV_TOKEN"].map {
+                SHA256.hexDigest(Array($0.utf8))
             }
             var table = needsIDs ? Table("token", "permissions", "keys", "id") : Table("token", "permissions", "keys")
             for token in tokens {
                 let keys: String = token.prefix.isEmpty ? "all" : "\(token.prefix)…"
-                let id: String = token.id.map { own?.hasPrefix($0) == true ? "\($0) (KV_TOKEN)" : $0 } ?? "-"
+                let id: String =
+                    token.id.map { currentTokenHash?.hasPrefix($0) == true ? "\($0) (KV_TOKEN)" : $0 } ?? "-"
                 if needsIDs {
                     table.add(token.name, token.rights, keys, id)
                 } else {
@@ -171,19 +172,21 @@ extension SecurityDirectory {
     /// Returns the processes that need a certificate: those in the configuration, and the nodes invited with
     /// `kv invite`.
     func processes(of cluster: ClusterConfiguration) throws -> [Member] {
-        cluster.securityMembers + (try invitedMembers()).filter { cluster.node(named: $0.name) == nil }
+        cluster.certificateSubjects + (try invitedMembers()).filter { cluster.node(named: $0.name) == nil }
     }
 }
 
 extension ClusterConfiguration {
     /// The configured processes, each with the host names that its certificate must list.
-    fileprivate var securityMembers: [SecurityDirectory.Member] {
+    fileprivate var certificateSubjects: [SecurityDirectory.Member] {
         func member(_ name: String, _ addresses: [NetworkAddress?], _ urls: [String?]) -> SecurityDirectory.Member {
-            let own = addresses.compactMap { $0?.host } + urls.compactMap { $0.flatMap(URL.init(string:))?.host }
-            return SecurityDirectory.Member(name: name, hosts: own + ["localhost", "127.0.0.1", "::1"] + hosts)
+            let advertisedHosts =
+                addresses.compactMap { $0?.host } + urls.compactMap { $0.flatMap(URL.init(string:))?.host }
+            return SecurityDirectory.Member(
+                name: name, hosts: advertisedHosts + ["localhost", "127.0.0.1", "::1"] + hosts)
         }
-        let separate = controller.map { [member("controller", [$0.advertise], [$0.publicURL])] } ?? []
-        return separate
+        let separateController = controller.map { [member("controller", [$0.advertise], [$0.publicURL])] } ?? []
+        return separateController
             + nodes.map {
                 let addresses = [$0.advertise, $0.control?.advertise] + $0.redis.map(\.advertise)
                 return member($0.name, addresses, [$0.publicURL, $0.control?.publicURL])

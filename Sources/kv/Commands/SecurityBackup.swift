@@ -6,6 +6,7 @@ import KVSecurity
 import KVServer
 
 extension Security {
+    /// `kv security save`
     struct SaveTokens: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "save", abstract: "Save the tokens' hashes and the revocations to a file.",
@@ -17,18 +18,19 @@ extension Security {
         @Argument(help: "The file to write.", completion: .file()) var file: String
 
         func run() async throws {
-            try overwriting.check(file, mayHold: TokenLedger.self)
+            try overwriting.checkCanOverwrite(file, holding: TokenLedger.self)
             let ledger = try await options.store().backup()
             let encoder = JSONEncoder()
             encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
             let bytes: [UInt8] = try Array(encoder.encode(ledger)) + [UInt8(ascii: "\n")]
-            try FileReplacement.write(bytes, to: file, suffix: FileReplacement.privateSuffix)
+            try FileReplacement.write(bytes, to: file, suffix: FileReplacement.userPathSuffix)
             Output.note(
                 "saved \(counted(ledger.tokens.count, "token")) and \(counted(ledger.revoked.count, "revocation")) to \(file)"
             )
         }
     }
 
+    /// `kv security restore`
     struct RestoreTokens: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "restore", abstract: "Add the tokens and revocations from a file of `kv security save`.",
@@ -41,18 +43,18 @@ extension Security {
         @Argument(help: "The file to read.", completion: .file()) var file: String
 
         func run() async throws {
-            let backup = try read()
-            let valid = try await options.store().restore(backup)
-            Output.note("restored \(file); the cluster has \(counted(valid, "valid token"))")
+            let backup = try readBackup()
+            let validTokenCount = try await options.store().restore(backup)
+            Output.note("restored \(file); the cluster has \(counted(validTokenCount, "valid token"))")
         }
 
-        private func read() throws(CommandFailure) -> TokenLedger {
+        private func readBackup() throws(CommandFailure) -> TokenLedger {
             let problem: String
             do {
                 let backup = try JSONDecoder().decode(
                     TokenLedger.self, from: Data(contentsOf: URL(fileURLWithPath: file)))
-                guard let found = backup.backupProblem else { return backup }
-                problem = found
+                guard let backupProblem = backup.backupProblem else { return backup }
+                problem = backupProblem
             } catch is DecodingError {
                 problem = "it is not a file of `kv security save`"
             } catch {

@@ -32,21 +32,21 @@ struct InspectSnapshot: AsyncParsableCommand {
         while let records = try reader.next() {
             guard keys else { continue }
             for entry in records {
-                let mark = entry.record.isTombstone ? [Array("deleted".utf8)] : []
-                lines += Output.row([entry.key.bytes, Array("\(entry.record.version)".utf8)] + mark)
+                let deletedColumn = entry.record.isTombstone ? [Array("deleted".utf8)] : []
+                lines += Output.row([entry.key.bytes, Array("\(entry.record.version)".utf8)] + deletedColumn)
             }
             Terminal.write(lines)
             lines.removeAll(keepingCapacity: true)
         }
         guard !keys, let end = reader.end else { return }
         let head = reader.head
-        let content = String(end.content, radix: 16)
+        let contentDigest = String(end.content, radix: 16)
         if output.output == .json {
             let encoder = JSONEncoder()
             encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-            let document = InspectSnapshot.Document(
+            let document = InspectSnapshot.SummaryDocument(
                 source: head.source.rawValue, name: head.name, createdAt: head.createdAt, prefix: head.prefix,
-                records: end.records, tombstones: end.tombstones, bytes: end.bytes, content: content,
+                records: end.records, tombstones: end.tombstones, bytes: end.bytes, content: contentDigest,
                 isPointInTime: head.isPointInTime == true, tokens: head.tokens?.tokens.count,
                 revocations: head.tokens?.revoked.count)
             return Terminal.write(Output.json(Array(try encoder.encode(document))))
@@ -59,7 +59,7 @@ struct InspectSnapshot: AsyncParsableCommand {
         table.add("records", String(end.records))
         table.add("tombstones", String(end.tombstones))
         table.add("bytes of keys and values", String(end.bytes))
-        table.add("content", content)
+        table.add("content", contentDigest)
         table.add("point-in-time", head.isPointInTime == true ? "per partition" : "no")
         if let ledger = head.tokens {
             table.add("tokens", "\(ledger.tokens.count) valid, \(ledger.revoked.count) revoked")
@@ -67,7 +67,7 @@ struct InspectSnapshot: AsyncParsableCommand {
         table.print()
     }
 
-    private struct Document: Encodable {
+    private struct SummaryDocument: Encodable {
         var source: String
         var name: String
         var createdAt: UInt64

@@ -34,7 +34,7 @@ struct Status: AsyncParsableCommand {
 
     func run() async throws {
         let client = target.controller()
-        guard let wait else { return try await show(health(client), client) }
+        guard let wait else { return try await show(fetchHealth(client), client) }
         let response = try await Retry(for: .milliseconds(wait.milliseconds)).run(
             explanation: { "\($0) (waited \(wait))" },
             {
@@ -48,10 +48,10 @@ struct Status: AsyncParsableCommand {
         try await show(response, client)
     }
 
-    private func health(_ client: CommandClient) async throws(CommandFailure) -> ServerResponse {
+    private func fetchHealth(_ client: CommandClient) async throws(CommandFailure) -> ServerResponse {
         do { return try await client.request(.get, "/health") } catch {
             guard error.isTransient else { throw error }
-            var lines: [String] = [error.message] + (await NodeViews.lines(for: target))
+            var lines: [String] = [error.message] + (await NodeSelfReports.lines(for: target))
             // Add advice only for explicit URLs. The error for the default address already explains how to start
             // `kv up`.
             if target.urls != nil {
@@ -66,12 +66,12 @@ struct Status: AsyncParsableCommand {
     private func show(_ response: ServerResponse, _ client: CommandClient) async throws {
         if output.output == .json, !probe { return response.printJSON() }
         let health = try client.decode(HealthDocument.self, from: response)
-        let nodes = try await client.document("/nodes", as: NodesDocument.self)
+        let nodes = try await client.fetchDocument("/nodes", as: NodesDocument.self)
         if output.output != .json { print(health, nodes) }
         guard probe else { return }
         let report: ProbeReport = try await runProbe(nodes, client)
         if output.output == .json {
-            Terminal.write(Output.json(try report.json(in: response.body)))
+            Terminal.write(Output.json(try report.insertProbes(into: response.body)))
         } else {
             report.print()
         }
@@ -81,14 +81,14 @@ struct Status: AsyncParsableCommand {
     }
 
     private func runProbe(_ nodes: NodesDocument, _ client: CommandClient) async throws -> ProbeReport {
-        let older: [String] = nodes.nodes.filter(\.showsProbeKeys).map(\.name)
-        guard older.isEmpty else {
+        let outdatedNodes: [String] = nodes.nodes.filter(\.exposesProbeKeys).map(\.name)
+        guard outdatedNodes.isEmpty else {
             throw CommandFailure(
                 .error,
                 "cannot probe, because releases before 0.5.0 would show the probe's keys to watchers; first upgrade "
-                    + older.joined(separator: ", "))
+                    + outdatedNodes.joined(separator: ", "))
         }
-        let map: MapDocument = try await client.document("/map", as: MapDocument.self)
+        let map: MapDocument = try await client.fetchDocument("/map", as: MapDocument.self)
         return try await ClusterProbe(map: map, target: target, server: try await client.server()).run()
     }
 
@@ -99,12 +99,12 @@ struct Status: AsyncParsableCommand {
         let counts: String =
             "ok \(partitions.ok), moving \(partitions.moving), under-replicated "
             + "\(partitions.underReplicated), leaderless \(partitions.leaderless)"
-        let isPartial: Bool = health.reasonCodes?.contains(.partialView) == true
-        Output.line("partitions: \(partitions.total), \(isPartial ? "state unknown" : counts)")
+        let hasPartialView: Bool = health.reasonCodes?.contains(.partialView) == true
+        Output.line("partitions: \(partitions.total), \(hasPartialView ? "state unknown" : counts)")
         health.policyLines.forEach(Output.line)
         if let replicas = health.controllerNodes {
             let line =
-                "controller: \(health.active ?? (isPartial ? "unknown" : "none")), replicated on \(replicas.joined(separator: ", "))"
+                "controller: \(health.active ?? (hasPartialView ? "unknown" : "none")), replicated on \(replicas.joined(separator: ", "))"
             Output.line(Terminal.printable(line) + (health.controllerMoving == true ? " (moving)" : ""))
         }
         nodes.table.print()
@@ -138,7 +138,7 @@ struct Nodes: AsyncParsableCommand {
 extension HealthDocument {
     /// Why it is not yet safe to stop another node; `nil` if it is safe.
     fileprivate var reasonNotToStopNode: String? {
-        if verdict != "ok" { return "the cluster is \(verdict): \(Output.clauses(reasons))" }
+        if verdict != "ok" { return "the cluster is \(verdict): \(Output.joinSentences(reasons))" }
         if nodes.down > 0 { return "\(nodes.down) of \(nodes.total) nodes are not up" }
         if partitions.ok < partitions.total {
             return
@@ -149,7 +149,8 @@ extension HealthDocument {
 }
 
 extension NodeDocument {
-    fileprivate var showsProbeKeys: Bool {
+    /// Whether the node runs a release before 0.5.0, which would send the keys of `kv status --probe` to watchers.
+    fileprivate var exposesProbeKeys: Bool {
         !version.isEmpty && version.split(separator: ".").compactMap { Int($0) }.lexicographicallyPrecedes([0, 5])
     }
 

@@ -52,12 +52,12 @@ struct Transact: AsyncParsableCommand {
     @Argument(help: "A JSON transaction file, or - for standard input.", completion: .file())
     var file: String?
 
-    private var hasOptions: Bool {
+    private var hasTransactionOptions: Bool {
         ![ifValue, ifVersion, ifExists, ifAbsent, put, putFile, incr, del, get].allSatisfy(\.isEmpty)
     }
 
     func validate() throws {
-        if hasOptions == (file != nil) {
+        if hasTransactionOptions == (file != nil) {
             throw ValidationError(
                 file == nil
                     ? "the transaction is empty; specify operations such as --put, or a JSON file (- for standard input)"
@@ -70,7 +70,7 @@ struct Transact: AsyncParsableCommand {
         if keepTTL, (put + putFile).isEmpty {
             throw ValidationError("--keep-ttl requires --put or --put-file; in JSON, add \"keep_ttl\" to each put")
         }
-        guard try putFile.count(where: { try Transact.pair($0, "--put-file").1 == "-" }) <= 1 else {
+        guard try putFile.count(where: { try Transact.splitKeyValue($0, "--put-file").1 == "-" }) <= 1 else {
             throw ValidationError("only one --put-file can read standard input")
         }
         _ = try document(adding: [])
@@ -85,37 +85,38 @@ struct Transact: AsyncParsableCommand {
             }
         if !records.isRaw { try await checkWrites(in: body, RedisWriteGuard(reader: reader)) }
         let response = try await client.request(
-            .post, target.query("/txn", [("timeout", String(target.timeout))]),
+            .post, target.query("/txn", [("timeout", String(target.timeoutMilliseconds))]),
             headers: [("content-type", "application/json")], body: body)
-        let transacted = try client.decode(TransactionResultDocument.self, from: response)
-        show(transacted, response)
-        guard transacted.committed else {
-            let suffix = transacted.results.isEmpty ? "" : "; the else branch was applied"
+        let outcome = try client.decode(TransactionResultDocument.self, from: response)
+        show(outcome, response)
+        guard outcome.committed else {
+            let suffix = outcome.results.isEmpty ? "" : "; the else branch was applied"
             throw CommandFailure(.preconditionFailed, "a comparison failed" + suffix)
         }
     }
 
-    private func checkWrites(in body: [UInt8], _ redis: RedisWriteGuard) async throws {
+    private func checkWrites(in body: [UInt8], _ writeGuard: RedisWriteGuard) async throws {
         // Skip the checks for an invalid document. The server rejects it, with a better error message.
         guard let document = try? JSONDecoder().decode(TransactionDocument.self, from: Data(body)) else { return }
         for write in (document.then ?? []) + (document.otherwise ?? []) where write.op != "get" {
             let binary: Data? = write.encoding == nil ? nil : write.value.flatMap { Data(base64Encoded: $0) }
-            try await redis.checkWrite(write.key, value: Array(binary ?? Data()), replaces: write.op != "increment")
+            try await writeGuard.checkWrite(
+                write.key, value: Array(binary ?? Data()), replaces: write.op != "increment")
         }
     }
 
-    private func show(_ transacted: TransactionResultDocument, _ response: ServerResponse) {
+    private func show(_ outcome: TransactionResultDocument, _ response: ServerResponse) {
         switch output.output ?? .raw {
         case .json: response.printJSON()
         case .raw:
-            for result in transacted.results {
+            for result in outcome.results {
                 let value = Output.field(Transact.bytes(of: result), of: result.key)
                 Terminal.write(Output.row([Array(result.key.utf8), value]))
                 if result.status == 404 { Output.note("\(Terminal.printable(result.key)) does not exist") }
             }
         case .table:
             var table = Table("op", "key", "value", "version")
-            for result in transacted.results {
+            for result in outcome.results {
                 let value = RedisView.line(key: result.key, value: Transact.bytes(of: result)) ?? result.value
                 table.add(
                     result.op, result.key, value ?? "", result.status == 404 ? "absent" : result.version ?? "")
@@ -135,7 +136,7 @@ struct Transact: AsyncParsableCommand {
 
     private func filePuts() throws -> [BatchDocument.Operation] {
         try putFile.map { text in
-            let (key, path) = try Transact.pair(text, "--put-file")
+            let (key, path) = try Transact.splitKeyValue(text, "--put-file")
             let value = Data(try (path == "-" ? ValueSource.standardInput : .file(path)).bytes())
             return BatchDocument.Operation(
                 op: "put", key: key, value: value.base64EncodedString(), encoding: "base64", ttl: ttl?.seconds)
@@ -144,24 +145,24 @@ struct Transact: AsyncParsableCommand {
 
     private func document(adding filePuts: [BatchDocument.Operation]) throws -> TransactionDocument {
         var puts = try put.map { text in
-            let (key, value) = try Transact.pair(text, "--put")
+            let (key, value) = try Transact.splitKeyValue(text, "--put")
             return BatchDocument.Operation(op: "put", key: key, value: value, ttl: ttl?.seconds)
         }
         puts += filePuts
         for index in puts.indices where keepTTL { puts[index].keepTTL = true }
         return TransactionDocument(
             comparisons: try ifValue.map { text in
-                let (key, value) = try Transact.pair(text, "--if")
+                let (key, value) = try Transact.splitKeyValue(text, "--if")
                 return TransactionDocument.Comparison(key: key, value: value)
             }
                 + ifVersion.map { text in
-                    let (key, version) = try Transact.pair(text, "--if-version")
+                    let (key, version) = try Transact.splitKeyValue(text, "--if-version")
                     return TransactionDocument.Comparison(key: key, version: version)
                 } + ifExists.map { TransactionDocument.Comparison(key: $0, exists: true) }
                 + ifAbsent.map { TransactionDocument.Comparison(key: $0, absent: true) },
             then: try puts
                 + incr.map { text in
-                    let (key, amount) = try Transact.pair(text, "--incr")
+                    let (key, amount) = try Transact.splitKeyValue(text, "--incr")
                     guard let by = Int64(amount) else {
                         throw ValidationError("--incr expects key=integer, not '\(text)'")
                     }
@@ -170,7 +171,7 @@ struct Transact: AsyncParsableCommand {
                 + get.map { BatchDocument.Operation(op: "get", key: $0) })
     }
 
-    static func pair(_ text: String, _ option: String) throws -> (String, String) {
+    static func splitKeyValue(_ text: String, _ option: String) throws -> (String, String) {
         guard let equals = text.firstIndex(of: "="), equals > text.startIndex else {
             throw ValidationError("\(option) expects a key and a value separated by =, not '\(text)'")
         }

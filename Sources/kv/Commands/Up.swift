@@ -36,10 +36,11 @@ struct Up: AsyncParsableCommand {
         try await Up.requireFreePorts(of: cluster)
         let origin: String = path.map { "from \($0)" } ?? "built-in configuration"
         Output.note("cluster '\(cluster.name)': \(counted(cluster.nodes.count, "node")), \(origin)")
-        for line in DirectoryReport.lines(of: cluster) { Output.note(Terminal.printable(line)) }
+        for line in DirectoryReport.startupLines(for: cluster) { Output.note(Terminal.printable(line)) }
         let supervisor = try ClusterSupervisor(
-            cluster: cluster, configurationPath: path, executable: try Up.executable(), restarts: !noRestart)
-        let quiet = Logger(label: "kv") { _ in SwiftLogNoOpLogHandler() }
+            cluster: cluster, configurationPath: path, executable: try Up.executablePath(),
+            restartsOnFailure: !noRestart)
+        let silentLogger = Logger(label: "kv") { _ in SwiftLogNoOpLogHandler() }
         let group = ServiceGroup(
             configuration: ServiceGroupConfiguration(
                 services: [
@@ -47,7 +48,7 @@ struct Up: AsyncParsableCommand {
                         service: supervisor, successTerminationBehavior: .gracefullyShutdownGroup,
                         failureTerminationBehavior: .cancelGroup)
                 ],
-                gracefulShutdownSignals: [.sigterm, .sigint], logger: quiet))
+                gracefulShutdownSignals: [.sigterm, .sigint], logger: silentLogger))
         try await group.run()
         Output.note("cluster '\(cluster.name)' is stopped")
     }
@@ -68,7 +69,7 @@ struct Up: AsyncParsableCommand {
     }
 
     /// The path of this binary.
-    private static func executable() throws(CommandFailure) -> String {
+    private static func executablePath() throws(CommandFailure) -> String {
         guard let path = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe") else {
             throw CommandFailure(.error, "cannot start the cluster: the path of the kv binary is unknown")
         }

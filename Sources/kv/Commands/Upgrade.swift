@@ -57,23 +57,25 @@ struct Upgrade: AsyncParsableCommand {
 
         /// How long `waitUntil` polls, in seconds. A leadership transfer takes only a few seconds unless something
         /// blocks it.
-        private static let timeout = 60
+        private static let timeoutSeconds = 60
 
         func run() async throws {
             let client = target.controller()
-            let node = "/nodes/\(name.percentEncoded)"
-            _ = try await client.request(.post, node + "/hand-over")
-            try await waitUntil { try await client.document(node, as: NodeDocument.self).leading == 0 }
+            let nodePath = "/nodes/\(name.percentEncoded)"
+            _ = try await client.request(.post, nodePath + "/hand-over")
+            try await waitUntil { try await client.fetchDocument(nodePath, as: NodeDocument.self).leading == 0 }
             try await refreshLeaderHints(client)
-            let upgrade = try await client.document("/upgrade", as: UpgradeDocument.self)
+            let upgrade = try await client.fetchDocument("/upgrade", as: UpgradeDocument.self)
             // A node that reports no level runs a binary of cluster level 5, which closes its clients' connections at
             // shutdown, even during a request. The controller therefore rejects the node's heartbeats, which makes the
             // node respond with 503, and its clients switch to other nodes. Wait until that happens.
-            if upgrade.waitingFor.contains(name), try await client.document(node, as: NodeDocument.self).level == nil {
+            if upgrade.waitingFor.contains(name),
+                try await client.fetchDocument(nodePath, as: NodeDocument.self).level == nil
+            {
                 try await waitUntil {
                     // The request is repeated, because the node's last heartbeat may have claimed leadership that other
                     // nodes had already taken over.
-                    _ = try await client.request(.post, node + "/hand-over")
+                    _ = try await client.request(.post, nodePath + "/hand-over")
                     // Any key will do, because a rejected node fails every request.
                     return try await client.server().send(.get, "/kv/any?node=\(name.percentEncoded)").status >= 500
                 }
@@ -84,19 +86,19 @@ struct Upgrade: AsyncParsableCommand {
         }
 
         private func waitUntil(_ isDone: () async throws -> Bool) async throws {
-            for _ in 0..<Self.timeout * 4 {
+            for _ in 0..<Self.timeoutSeconds * 4 {
                 if try await isDone() { return }
                 try await Task.sleep(for: .milliseconds(250))
             }
             throw CommandFailure(
-                .error, "\(name) is still a leader after \(Self.timeout) s; run `kv status` for details")
+                .error, "\(name) is still a leader after \(Self.timeoutSeconds) s; run `kv status` for details")
         }
 
         /// Makes every other node discover the new leaders, by listing keys through it. A node without a replica of a
         /// partition caches the partition's last leader. If that leader is shutting down, requests forwarded to it get
         /// no response.
         private func refreshLeaderHints(_ client: CommandClient) async throws {
-            let nodes = try await client.document("/nodes", as: NodesDocument.self).nodes
+            let nodes = try await client.fetchDocument("/nodes", as: NodesDocument.self).nodes
             for other in nodes where other.name != name && other.state == "up" {
                 do throws(CommandFailure) {
                     _ = try await client.request(.get, "/keys?limit=1&values=false&node=\(other.name.percentEncoded)")

@@ -56,25 +56,25 @@ struct VerifyBackend: AsyncParsableCommand {
     var script: String?
 
     func run() async throws {
-        let (factory, parsed) = try backend()
-        try VerifyBackend.check(parsed, for: factory)
-        let directory = try VerifyBackend.newDirectory(below: path)
+        let (factory, parsedOptions) = try selectedBackend()
+        try VerifyBackend.validateOptions(parsedOptions, for: factory)
+        let directory = try VerifyBackend.createTemporaryDirectory(in: path)
         defer { VerifyBackend.remove(directory) }
         var suite = ConformanceSuite(
-            factory, options: parsed, temporaryFolder: directory, seed: seed, worker: .thisProgram, isLong: long)
+            factory, options: parsedOptions, temporaryFolder: directory, seed: seed, worker: .thisProgram, isLong: long)
         if Terminal.Stream.error.isTerminal {
             suite.progress = { Output.note("         … \($0)") }
         }
-        try suite.checkStore()
-        if let script { return try run(script, suite) }
+        try suite.locateEmptyStore()
+        if let script { return try replayScript(script, suite) }
         let verification = ConformanceVerification(suite, only: only)
-        let runsNode = ConformanceVerification.selects(NodeCase.name, only: only)
-        guard runsNode || !verification.cases.isEmpty else {
+        let runsNodeCase = ConformanceVerification.caseName(RealNodeTestCase.name, matches: only)
+        guard runsNodeCase || !verification.cases.isEmpty else {
             throw CommandFailure(.error, "no case name contains \"\(only)\"; omit --only to run all cases")
         }
         var summary = verification.run(VerifyBackend.show)
-        if runsNode {
-            let result = await NodeCase(suite: suite).run()
+        if runsNodeCase {
+            let result = await RealNodeTestCase(suite: suite).run()
             VerifyBackend.show(result)
             summary.add(result)
         }
@@ -84,7 +84,7 @@ struct VerifyBackend: AsyncParsableCommand {
     }
 
     /// Returns the factory of the selected backend and the backend's options, which include a plugin's library.
-    private func backend() throws -> (BackendFactory, [String: OptionValue]) {
+    private func selectedBackend() throws -> (BackendFactory, [String: OptionValue]) {
         guard let type = type ?? (plugin == nil ? nil : "plugin") else {
             throw ValidationError("specify a backend type, or a shared library with --plugin")
         }
@@ -96,10 +96,10 @@ struct VerifyBackend: AsyncParsableCommand {
     }
 
     private static func show(_ result: ConformanceVerification.Result) {
-        Output.line(Terminal.printable(result.text, keepingLines: true))
+        Output.line(Terminal.printable(result.text, keepingNewlines: true))
     }
 
-    private func run(_ file: String, _ suite: ConformanceSuite) throws {
+    private func replayScript(_ file: String, _ suite: ConformanceSuite) throws {
         do {
             let text = try String(contentsOfFile: file, encoding: .utf8)
             try suite.run(OperationScript(text))
@@ -115,17 +115,18 @@ struct VerifyBackend: AsyncParsableCommand {
     static func parse(
         _ options: [String], plugin: String? = nil, for factory: BackendFactory
     ) throws -> [String: OptionValue] {
-        let parsed = try BackendOption.parse(options, plugin: plugin)
-        for name in parsed.keys.sorted() where !factory.loadsLibrary && !factory.options.contains(name) {
-            let known = factory.options.isEmpty ? "none" : factory.options.joined(separator: ", ")
-            throw ValidationError("the backend \"\(factory.type)\" has no option \(name); available options: \(known)")
+        let parsedOptions = try BackendOption.parse(options, plugin: plugin)
+        for name in parsedOptions.keys.sorted() where !factory.loadsLibrary && !factory.options.contains(name) {
+            let availableOptions = factory.options.isEmpty ? "none" : factory.options.joined(separator: ", ")
+            throw ValidationError(
+                "the backend \"\(factory.type)\" has no option \(name); available options: \(availableOptions)")
         }
-        return parsed
+        return parsedOptions
     }
 
     /// Validates the options up front, so that a missing library or an invalid option is reported once, instead of as a
     /// failure of every case.
-    static func check(_ options: [String: OptionValue], for factory: BackendFactory) throws {
+    static func validateOptions(_ options: [String: OptionValue], for factory: BackendFactory) throws {
         guard !factory.loadsLibrary || options[BackendFactory.libraryOption] != nil else {
             throw ValidationError("the backend \"\(factory.type)\" needs a library; add --plugin LIBRARY")
         }
@@ -133,7 +134,7 @@ struct VerifyBackend: AsyncParsableCommand {
         guard rejected.isEmpty else { throw ValidationError(rejected.map(\.message).joined(separator: "; ")) }
     }
 
-    private static func newDirectory(below path: String) throws -> String {
+    private static func createTemporaryDirectory(in path: String) throws -> String {
         let directory = URL(fileURLWithPath: path).appendingPathComponent("verify-\(UUID().uuidString)").path
         do {
             try FileManager.default.createDirectory(

@@ -38,7 +38,9 @@ struct Completion: AsyncParsableCommand {
 
     func run() async throws {
         let shells: [String: CompletionShell] = ["bash": .bash, "zsh": .zsh, "fish": .fish]
-        guard let known = shells[shell] else { throw ValidationError("unsupported shell; choose bash, zsh or fish") }
-        Terminal.print(KV.completionScript(for: known))
+        guard let completionShell = shells[shell] else {
+            throw ValidationError("unsupported shell; choose bash, zsh or fish")
+        }
+        Terminal.print(KV.completionScript(for: completionShell))
     }
 }

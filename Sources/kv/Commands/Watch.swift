@@ -69,25 +69,25 @@ struct Watch: AsyncParsableCommand {
         let seconds = try heartbeat?.wholeSeconds(for: "--heartbeat")
         let path = target.query(
             "/watch", [("prefix", prefix), ("key", key), ("node", node), ("heartbeat", seconds.map { String($0) })])
-        var watching = WatchState(
-            remaining: count ?? .max, format: output.output ?? .raw,
-            hidesInternal: key == nil && records.hides(under: prefix))
-        if initial { watching.initial = InitialKeys(KeyReader(target, node: node), prefix: prefix, key: key) }
-        watching.command = exec.map { EventCommand(script: $0) }
+        var state = WatchState(
+            remainingChangeCount: count ?? .max, format: output.output ?? .raw,
+            hidesInternalRecords: key == nil && records.hidesInternalRecords(under: prefix))
+        if initial { state.initialKeys = InitialKeys(KeyReader(target, node: node), prefix: prefix, key: key) }
+        state.command = exec.map { EventCommand(script: $0) }
         let client = target.client(node: node)
         while true {
             // Leaders keep only recent changes, so reconnect immediately if the stream has been open for a while.
             let nextAttempt = ContinuousClock.now + Watch.retryDelay
             do {
-                var events = try await client.events(path, after: watching.id, heartbeatSeconds: seconds)
+                var events = try await client.events(path, after: state.resumePosition, heartbeatSeconds: seconds)
                 while let event = try await client.next(&events) {
-                    if try await !watching.take(event) { return }
+                    if try await !state.handle(event) { return }
                 }
-                watching.interrupted("the server closed the stream")
+                state.reportInterruption("the server closed the stream")
             } catch let error as CommandFailure {
                 // A failure of the first connection is reported to the user, because the address may be wrong.
-                guard error.isTransient, watching.hasBegun else { throw error }
-                watching.interrupted(error.message)
+                guard error.isTransient, state.hasReceivedReset else { throw error }
+                state.reportInterruption(error.message)
             }
             try await Task.sleep(until: nextAttempt, clock: .continuous)
         }
@@ -96,57 +96,57 @@ struct Watch: AsyncParsableCommand {
 
 /// The state of a running watch: its position and its output so far.
 private struct WatchState {
-    var remaining: Int
+    var remainingChangeCount: Int
     let format: OutputFormat
-    let hidesInternal: Bool
-    var initial: InitialKeys?
+    let hidesInternalRecords: Bool
+    var initialKeys: InitialKeys?
     var command: EventCommand?
     /// The position at which the next connection resumes.
-    private(set) var id: String?
-    private(set) var hasBegun = false
+    private(set) var resumePosition: String?
+    private(set) var hasReceivedReset = false
     private var isInterrupted = false
 
-    init(remaining: Int, format: OutputFormat, hidesInternal: Bool) {
-        self.hidesInternal = hidesInternal
-        self.remaining = remaining
+    init(remainingChangeCount: Int, format: OutputFormat, hidesInternalRecords: Bool) {
+        self.hidesInternalRecords = hidesInternalRecords
+        self.remainingChangeCount = remainingChangeCount
         self.format = format
     }
 
     /// Handles one event, and returns whether the watch should continue.
-    mutating func take(_ event: EventParser.Event) async throws -> Bool {
-        id = event.id ?? id
+    mutating func handle(_ event: EventParser.Event) async throws -> Bool {
+        resumePosition = event.id ?? resumePosition
         if isInterrupted { Output.note("reconnected") }
         isInterrupted = false
         switch event.name {
         case "reset":
-            let remedy = initial == nil ? "run `kv ls` to read the current keys" : "printing the current keys again"
-            Output.note(hasBegun ? "some change events were lost; \(remedy)" : "watching")
-            hasBegun = true
+            let remedy = initialKeys == nil ? "run `kv ls` to read the current keys" : "printing the current keys again"
+            Output.note(hasReceivedReset ? "some change events were lost; \(remedy)" : "watching")
+            hasReceivedReset = true
             try await showCurrentKeys()
             try await command?.run(after: nil)
         case "put", "delete", "expire":
             let change: Change? = Change(event)
-            if let change, hides(change) || initial?.covers(change) == true { break }
+            if let change, hides(change) || initialKeys?.covers(change) == true { break }
             show(event, change)
             if let change { try await command?.run(after: change) }
-            remaining -= 1
+            remainingChangeCount -= 1
         default: break
         }
-        return remaining > 0
+        return remainingChangeCount > 0
     }
 
-    mutating func interrupted(_ why: String) {
-        if !isInterrupted { Terminal.printError(why + "; reconnecting") }
+    mutating func reportInterruption(_ reason: String) {
+        if !isInterrupted { Terminal.printError(reason + "; reconnecting") }
         isInterrupted = true
     }
 
     private func hides(_ change: Change) -> Bool {
-        hidesInternal && InternalRecordFilter.hides(change.key, value: change.value)
+        hidesInternalRecords && InternalRecordFilter.isInternalRecord(change.key, value: change.value)
     }
 
     private mutating func showCurrentKeys() async throws {
-        guard var keys = initial.take() else { return }
-        defer { initial = keys }
+        guard var keys = initialKeys.take() else { return }
+        defer { initialKeys = keys }
         // Without this line, a consumer could not drop the keys whose deletion it has missed.
         Terminal.write(Array((format == .raw ? "reset\n" : "{\"event\":\"reset\"}\n").utf8))
         try await keys.list { event in
@@ -158,8 +158,8 @@ private struct WatchState {
     private func show(_ event: EventParser.Event, _ change: Change?) {
         guard format == .raw else {
             // The event's name becomes a field of the document.
-            let rest = event.data.dropFirst()
-            return Terminal.write(Output.json(Array("{\"event\":\"\(event.name)\",".utf8) + rest))
+            let fieldsAfterBrace = event.data.dropFirst()
+            return Terminal.write(Output.json(Array("{\"event\":\"\(event.name)\",".utf8) + fieldsAfterBrace))
         }
         guard let change else {
             return Terminal.printError("cannot parse a change event; check that the server version is compatible")

@@ -35,7 +35,8 @@ struct CompareRunner: Sendable {
             }
             group.addTask {
                 try await directory.withWorkspace(
-                    onLeftover: { progress.note("warning: \($0.message): \($0.path) (\($0.cause))") }, measure(in:))
+                    onCleanupFailure: { progress.note("warning: \($0.message): \($0.path) (\($0.cause))") },
+                    measure(in:))
             }
             defer { group.cancelAll() }
             return try await group.next() ?? []
@@ -59,7 +60,7 @@ struct CompareRunner: Sendable {
         }
         for index in backends.indices {
             if backends[index].library != nil {
-                let secrets: Set<String> = try await inspect(index, in: workspace)
+                let secrets: Set<String> = try await inspectPlugin(index, in: workspace)
                 rows[index].candidate.options = rows[index].candidate.options.masking(secrets)
                 rows[index].durability = try await checkDurability(index, in: workspace)
             }
@@ -67,15 +68,15 @@ struct CompareRunner: Sendable {
                 rows[index].failure = "the comparison restarts each backend, which would lose its data"
                 continue
             }
-            let outcome = try await run(.measure(.probe), index, in: workspace) { _ in }
+            let outcome = try await runChild(.measure(.probe), index, in: workspace) { _ in }
             if outcome.metrics == nil { throw failure(index, outcome) }
         }
         return rows
     }
 
     /// Checks that a plugin can be measured, and returns the names of its secret options.
-    private func inspect(_ index: Int, in workspace: String) async throws -> Set<String> {
-        let outcome = try await run(.inspect, index, in: workspace) { _ in }
+    private func inspectPlugin(_ index: Int, in workspace: String) async throws -> Set<String> {
+        let outcome = try await runChild(.inspect, index, in: workspace) { _ in }
         guard outcome.termination != .signal(SIGALRM) else {
             throw CommandFailure(
                 .error,
@@ -93,11 +94,11 @@ struct CompareRunner: Sendable {
 
     private func checkDurability(_ index: Int, in workspace: String) async throws -> CompareDurability {
         progress.note("checking that \(backends[index].name) is durable")
-        let outcome = try await run(.checkDurability, index, in: workspace) { _ in }
+        let outcome = try await runChild(.checkDurability, index, in: workspace) { _ in }
         if outcome.termination == .signal(SIGALRM) {
             return .notChecked("it timed out after \(DurabilityCheck.timeoutSeconds) s")
         }
-        return outcome.durability ?? .failed(outcome.reason)
+        return outcome.durability ?? .failed(outcome.failureReason)
     }
 
     private func measure(in workspace: String) async throws -> [CompareRow] {
@@ -115,9 +116,9 @@ struct CompareRunner: Sendable {
                     // Each round starts with a different backend, so that no backend always runs first.
                     let index = (round + turn) % backends.count
                     guard rows[index].failure == nil else { continue }
-                    let done = Double(round * backends.count + turn)
-                    let outcome = try await run(.measure(step), index, in: workspace) { share in
-                        progress.show(backends[index].name, share: (done + share) / total)
+                    let completedSteps = Double(round * backends.count + turn)
+                    let outcome = try await runChild(.measure(step), index, in: workspace) { share in
+                        progress.show(backends[index].name, share: (completedSteps + share) / total)
                     }
                     if let metrics = outcome.metrics {
                         rows[index].add(metrics)
@@ -126,7 +127,7 @@ struct CompareRunner: Sendable {
                     } else {
                         // A backend that is not known to be durable is never recommended, so record its failure and
                         // continue with the other backends.
-                        (rows[index].samples, rows[index].failure) = ([:], outcome.reason)
+                        (rows[index].samples, rows[index].failure) = ([:], outcome.failureReason)
                     }
                 }
             }
@@ -134,13 +135,13 @@ struct CompareRunner: Sendable {
         return rows
     }
 
-    private func failure(_ index: Int, _ outcome: Outcome) -> CommandFailure {
-        CommandFailure(.error, "cannot measure \(backends[index].name): \(outcome.reason)")
+    private func failure(_ index: Int, _ outcome: ChildOutcome) -> CommandFailure {
+        CommandFailure(.error, "cannot measure \(backends[index].name): \(outcome.failureReason)")
     }
 
-    private func run(
+    private func runChild(
         _ work: CompareWorker.Work, _ index: Int, in workspace: String, onProgress: @escaping @Sendable (Double) -> Void
-    ) async throws -> Outcome {
+    ) async throws -> ChildOutcome {
         try Task.checkCancellation()
         onProgress(0)
         // The durability check creates its own subdirectories. Run it outside the directory of the measured store, so
@@ -148,14 +149,14 @@ struct CompareRunner: Sendable {
         let directory = if case .measure = work { "\(workspace)/\(index)" } else { workspace }
         let job = CompareWorker.Job(
             backend: backends[index], work: work, plan: plan, dataFile: "\(workspace)/data", directory: directory)
-        let reports = Reports()
+        let childOutput = ChildOutput()
         // This path still names the running binary if an upgrade replaces the file.
         let child = try ChildProcess(executable: "/proc/self/exe", arguments: CompareWorker.arguments(for: job)) {
             line in
             switch CompareWorker.message(in: line) {
             case .progress(let share): onProgress(share)
-            case .some(let message): reports.state.locked { $0.result = message }
-            case nil: if !line.isEmpty { reports.state.locked { $0.lastLine = String(line.prefix(500)) } }
+            case .some(let message): childOutput.state.locked { $0.result = message }
+            case nil: if !line.isEmpty { childOutput.state.locked { $0.lastLine = String(line.prefix(500)) } }
             }
         }
         let termination = await withTaskCancellationHandler {
@@ -164,18 +165,18 @@ struct CompareRunner: Sendable {
             child.forceKill()
         }
         try Task.checkCancellation()
-        let state = reports.state.locked { $0 }
-        return Outcome(termination: termination, result: state.result, lastLine: state.lastLine)
+        let state = childOutput.state.locked { $0 }
+        return ChildOutcome(termination: termination, result: state.result, lastLine: state.lastLine)
     }
 
     /// The result message of a running child process, and the last line of its other output.
-    private final class Reports: Sendable {
+    private final class ChildOutput: Sendable {
         let state = Mutex<(result: CompareWorker.Message?, lastLine: String?)>((nil, nil))
     }
 
     /// How a child process exited and what it reported. Its metrics or durability result count only if it exited
     /// cleanly.
-    private struct Outcome {
+    private struct ChildOutcome {
         let termination: ChildProcess.Termination
         let result: CompareWorker.Message?
         let lastLine: String?
@@ -189,7 +190,7 @@ struct CompareRunner: Sendable {
         }
 
         /// A description of the failure, for use when there is no valid result.
-        var reason: String {
+        var failureReason: String {
             if case .failed(let message) = result { return message }
             return "its process \(termination)" + (lastLine.map { ": \($0)" } ?? "")
         }
@@ -200,14 +201,14 @@ struct CompareRunner: Sendable {
 private final class CompareProgress: Sendable {
     private let bar = Mutex(ProgressBar())
 
-    func show(_ name: String, share: Double) { bar.locked { $0.show(name, share: share) } }
+    func show(_ name: String, share: Double) { bar.locked { $0.show(name, fraction: share) } }
 
     func note(_ text: String) {
         bar.locked { bar in
-            bar.end()
+            bar.erase()
             Output.note(text)
         }
     }
 
-    func end() { bar.locked { $0.end() } }
+    func end() { bar.locked { $0.erase() } }
 }

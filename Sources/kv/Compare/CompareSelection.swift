@@ -30,7 +30,8 @@ enum CompareSelection {
     ///   - types: comma-separated backend types; `nil` for all durable backends that are installed.
     ///   - options: each in the form `backend.name=value`.
     static func backends(types: String?, plugins: [String], options: [String]) throws -> [Backend] {
-        var backends = try (types.map { $0.split(separator: ",").map(String.init) } ?? installed).map { type in
+        var backends = try (types.map { $0.split(separator: ",").map(String.init) } ?? installedDurableTypes).map {
+            type in
             guard try !BackendRegistry.factory(type: type).loadsLibrary else {
                 throw ValidationError("to compare a plugin, pass its library with --plugin")
             }
@@ -52,18 +53,18 @@ enum CompareSelection {
     }
 
     /// The durable backend types, other than plugins, that are installed on this machine.
-    static var installed: [String] {
+    static var installedDurableTypes: [String] {
         BackendRegistry.standard.filter { !$0.loadsLibrary && $0.type != "memory" }.map(\.type)
             .filter { BackendRegistry.isInstalled(type: $0) }
     }
 
     /// Derives a backend's name from its library: `libkv_page.so` is called `page`, or `page-2` if that name is taken.
-    private static func name(of library: String, avoiding taken: [String]) -> String {
+    private static func name(of library: String, avoiding usedNames: [String]) -> String {
         let file = library.split(separator: "/").last ?? ""
         let stem = file.trimmingPrefix("lib").trimmingPrefix("kv_").prefix { $0 != "." && $0 != "=" }
         let base = String(Terminal.printable(stem.isEmpty ? "plugin" : String(stem)).prefix(maximumNameLength))
         var (name, number) = (base, 1)
-        while taken.contains(name) {
+        while usedNames.contains(name) {
             number += 1
             name = "\(base)-\(number)"
         }

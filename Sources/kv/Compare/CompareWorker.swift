@@ -34,23 +34,23 @@ enum CompareWorker {
     /// The timeout for inspecting a plugin. If the plugin hangs for this long, SIGALRM terminates the process.
     static let inspectionTimeoutSeconds: UInt32 = 60
 
-    private static let flag = "--backend-compare-worker"
+    private static let workerFlag = "--backend-compare-worker"
     /// The prefix of each message line, which distinguishes the messages from anything that a plugin prints.
-    private static let prefix = "kv-compare:"
+    private static let messagePrefix = "kv-compare:"
 
     static func arguments(for job: Job) throws -> [String] {
-        [flag, String(decoding: try JSONEncoder().encode(job), as: UTF8.self)]
+        [workerFlag, String(decoding: try JSONEncoder().encode(job), as: UTF8.self)]
     }
 
     /// Parses a line of the child's output. Returns `nil` if it is not a message.
     static func message(in line: Substring) -> Message? {
-        guard line.hasPrefix(prefix) else { return nil }
-        return try? JSONDecoder().decode(Message.self, from: Data(line.dropFirst(prefix.count).utf8))
+        guard line.hasPrefix(messagePrefix) else { return nil }
+        return try? JSONDecoder().decode(Message.self, from: Data(line.dropFirst(messagePrefix.count).utf8))
     }
 
     /// If `arguments` contain a job, runs the job and exits the process. Otherwise does nothing.
     static func runIfAsked(_ arguments: [String]) {
-        guard arguments.count == 3, arguments[1] == flag else { return }
+        guard arguments.count == 3, arguments[1] == workerFlag else { return }
         do {
             try ParentWatch.start()
             send(try run(JSONDecoder().decode(Job.self, from: Data(arguments[2].utf8))))
@@ -89,7 +89,7 @@ enum CompareWorker {
 
     private static func send(_ message: Message) {
         do {
-            Terminal.print("\n" + prefix + String(decoding: try JSONEncoder().encode(message), as: UTF8.self))
+            Terminal.print("\n" + messagePrefix + String(decoding: try JSONEncoder().encode(message), as: UTF8.self))
         } catch {
             Terminal.printError("cannot encode a result: \(error)")
         }

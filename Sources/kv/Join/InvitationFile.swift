@@ -12,8 +12,9 @@ struct InvitationFile: Codable {
         var key: String
     }
 
-    private static let maximumLength = 1 << 20
+    private static let maximumFileBytes = 1 << 20
 
+    /// The controller's response to the invitation: the cluster's settings, and the invited node's name and ticket.
     var cluster: JoinDocument
     /// The host at which other machines reach the node.
     var host: String?
@@ -21,7 +22,8 @@ struct InvitationFile: Codable {
 
     static func read(_ path: String) throws(CommandFailure) -> InvitationFile {
         do {
-            return try JSONDecoder().decode(InvitationFile.self, from: Data(contentsOfFile: path, limit: maximumLength))
+            return try JSONDecoder().decode(
+                InvitationFile.self, from: Data(contentsOfFile: path, limit: maximumFileBytes))
         } catch {
             let cause = error is DecodingError ? "It is not a valid invitation" : error.reason
             throw CommandFailure(
@@ -31,6 +33,7 @@ struct InvitationFile: Codable {
 }
 
 extension JoinDocument {
+    /// Returns the cluster ID and the invitation ID, which together identify the invitation.
     func ticket() throws(CommandFailure) -> JoinTicket {
         guard let cluster = UInt64(clusterID), let invitation = invitation.flatMap({ UInt64($0) }) else {
             throw CommandFailure(.error, "the invitation is incomplete; create a new one with `kv invite`")

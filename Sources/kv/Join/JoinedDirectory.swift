@@ -8,10 +8,11 @@ import KVStorage
 
 /// The configuration and certificates that a joined node keeps in its data directory.
 struct JoinedDirectory {
-    private static let configurationName = "cluster.json"
+    private static let configurationFileName = "cluster.json"
 
     /// The absolute path of the data directory.
     let path: String
+    /// The subdirectory that holds the configuration, the credentials and the `Enrollment`.
     private let files: SecurityDirectory
 
     init(_ dataDirectory: String) {
@@ -24,7 +25,7 @@ struct JoinedDirectory {
     func configuration() throws -> JoinConfiguration {
         relocated(
             try JoinConfiguration(
-                text: files.read(Self.configurationName), source: "\(files.path)/\(Self.configurationName)"))
+                text: files.read(Self.configurationFileName), source: "\(files.path)/\(Self.configurationFileName)"))
     }
 
     /// Returns the configuration with its paths set to this directory, which may have been moved or mounted elsewhere
@@ -62,7 +63,7 @@ struct JoinedDirectory {
     }
 
     func save(_ configuration: JoinConfiguration) throws {
-        try files.write(configuration.text, to: Self.configurationName)
+        try files.write(configuration.text, to: Self.configurationFileName)
     }
 
     /// Saves the node's credentials, its configuration and its `Enrollment`, the file that marks the node as joined.
@@ -78,9 +79,9 @@ struct JoinedDirectory {
     /// Copies the cluster's tokens to the target directory of a backend conversion. For a joined node, also copies the
     /// credentials, the `Enrollment` and the configuration, updated to the new backend. Idempotent.
     func copy(to target: JoinedDirectory, backend: String, options: [String: OptionValue]) throws {
-        let tokens = TokenReplica.path(inDataDirectory: target.path)
-        if try TokenReplica.read(tokens) == nil {
-            try TokenReplica.read(TokenReplica.path(inDataDirectory: path))?.write(to: tokens)
+        let targetTokensPath = TokenReplica.path(inDataDirectory: target.path)
+        if try TokenReplica.read(targetTokensPath) == nil {
+            try TokenReplica.read(TokenReplica.path(inDataDirectory: path))?.write(to: targetTokensPath)
         }
         guard hasJoined, !target.hasJoined else { return }
         try target.create()
@@ -99,7 +100,7 @@ extension InvitationFile {
     /// Writes the node's security files. The token file is empty, because the tokens arrive with the first heartbeats.
     func install(in directory: SecurityDirectory) throws {
         guard let credentials else { return }
-        guard AccessToken.isName(cluster.name) else {
+        guard AccessToken.isValidName(cluster.name) else {
             throw CommandFailure(.error, "the invitation has an invalid node name; create a new one with `kv invite`")
         }
         try directory.write(credentials.ca, to: "ca.crt")

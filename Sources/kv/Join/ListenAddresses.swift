@@ -7,7 +7,7 @@ struct ListenAddresses {
     private static let fallbackPortCount = 500
 
     /// The addresses of other nodes. They stay reserved even while those nodes are down.
-    let taken: Set<String>
+    let reservedAddresses: Set<String>
 
     static func address(host: String, port: Int) -> NetworkAddress? {
         NetworkAddress(host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)")
@@ -27,30 +27,32 @@ struct ListenAddresses {
 
     /// Returns a free address: the preferred port, or else a random port at or above `fallback`. The choice is random
     /// so that nodes that start together rarely collide.
-    func free(on host: String, preferring first: Int, fallback: Int) async throws -> NetworkAddress {
+    func freeAddress(on host: String, preferring preferredPort: Int, fallback: Int) async throws -> NetworkAddress {
         // Skip the preferred port on loopback, where other joining nodes and other clusters share the machine.
-        let isShared = Self.address(host: host, port: first)?.isLoopback == true
+        let isLoopback = Self.address(host: host, port: preferredPort)?.isLoopback == true
         var problem = "it is not a valid host"
-        for port in (isShared ? [] : [first]) + (fallback..<fallback + Self.fallbackPortCount).shuffled() {
+        for port in (isLoopback ? [] : [preferredPort]) + (fallback..<fallback + Self.fallbackPortCount).shuffled() {
             guard let address = Self.address(host: host, port: port) else { break }
-            guard let found = await self.problem(listen: address, advertise: address) else { return address }
+            guard let found = await self.unavailabilityReason(listen: address, advertise: address) else {
+                return address
+            }
             problem = found
         }
         throw CommandFailure(.error, "cannot find a free port on \(host): \(problem); set --listen")
     }
 
-    func check(_ node: NodeConfiguration) async throws {
+    func requireAvailable(_ node: NodeConfiguration) async throws {
         var pairs = [(node.listen, node.advertise), (node.peerListen, node.peerAdvertise)]
         if let control = node.control { pairs.append((control.listen, control.advertise)) }
         pairs += node.redis.map { ($0.listen, $0.advertise) }
         for (listen, advertise) in pairs {
-            guard let problem = await problem(listen: listen, advertise: advertise) else { continue }
+            guard let problem = await unavailabilityReason(listen: listen, advertise: advertise) else { continue }
             throw CommandFailure(.error, "cannot join: \(problem); choose another address")
         }
     }
 
-    private func problem(listen: NetworkAddress, advertise: NetworkAddress) async -> String? {
-        if taken.contains(advertise.description) { return "\(advertise) belongs to another node" }
+    private func unavailabilityReason(listen: NetworkAddress, advertise: NetworkAddress) async -> String? {
+        if reservedAddresses.contains(advertise.description) { return "\(advertise) belongs to another node" }
         do {
             try await ThisMachine.checkCanListen(on: listen)
             return nil

@@ -25,28 +25,28 @@ struct NodeJoin {
 
     func run() async throws -> ClusterConfiguration {
         if let enrollment = try Enrollment.read(in: directory.path) {
-            if let file = try renewal(of: enrollment.ticket) { return try await renew(file) }
-            return try await resume(enrollment.ticket)
+            if let file = try newerInvitation(replacing: enrollment.ticket) { return try await rejoinAsNewMember(file) }
+            return try await configurationForRestart(enrollment.ticket)
         }
         try directory.requireEmpty()
-        guard let urls else { return try await accept(InvitationFile.read(source)) }
-        guard !source.contains("https://") else { throw Self.needsInvitation }
+        guard let urls else { return try await acceptInvitation(InvitationFile.read(source)) }
+        guard !source.contains("https://") else { throw Self.invitationRequiredError }
         guard let name = overrides.node else { throw CommandFailure(.error, "--join URL requires --name") }
         let (client, target) = (Self.client(urls), "/join?name=\(name.percentEncoded)")
         var invitation = InvitationFile(cluster: try await Self.fetchJoinDocument(client, target))
-        let (configuration, cluster) = try await configure(invitation)
+        let (configuration, cluster) = try await makeConfiguration(invitation)
         try directory.create()
         invitation.cluster = try client.decode(JoinDocument.self, from: try await client.request(.post, target))
         try directory.enroll(invitation, configuration)
         return cluster
     }
 
-    private static let needsInvitation = CommandFailure(
+    private static let invitationRequiredError = CommandFailure(
         .error, "a node needs a certificate to join a secured cluster; run `kv invite` and pass its file to --join")
 
-    private func accept(_ file: InvitationFile) async throws -> ClusterConfiguration {
-        let invitation: InvitationFile = try await confirm(file)
-        let (configuration, cluster) = try await configure(invitation)
+    private func acceptInvitation(_ file: InvitationFile) async throws -> ClusterConfiguration {
+        let invitation: InvitationFile = try await confirmInvitation(file)
+        let (configuration, cluster) = try await makeConfiguration(invitation)
         try directory.create()
         try directory.enroll(invitation, configuration)
         return cluster
@@ -54,7 +54,7 @@ struct NodeJoin {
 
     /// Returns the invitation file that `source` names if it invites the same node into the same cluster again, with a
     /// ticket other than the saved `ticket`. Returns `nil` otherwise.
-    private func renewal(of ticket: JoinTicket) throws -> InvitationFile? {
+    private func newerInvitation(replacing ticket: JoinTicket) throws -> InvitationFile? {
         guard urls == nil, FileManager.default.fileExists(atPath: source) else { return nil }
         let file: InvitationFile = try InvitationFile.read(source)
         let offered: JoinTicket = try file.cluster.ticket()
@@ -64,22 +64,24 @@ struct NodeJoin {
 
     /// Rejoins as a new member with the saved settings. The old data is moved aside once the controller has confirmed
     /// the new invitation, which means that the cluster has agreed to discard that data.
-    private func renew(_ file: InvitationFile) async throws -> ClusterConfiguration {
-        let existing = ExistingDirectory(path: directory.path)
-        try existing.check()
-        let invitation: InvitationFile = try await confirm(file)
+    private func rejoinAsNewMember(_ file: InvitationFile) async throws -> ClusterConfiguration {
+        let rejoiningDirectory = RejoiningDirectory(path: directory.path)
+        try rejoiningDirectory.requireUsable()
+        let invitation: InvitationFile = try await confirmInvitation(file)
         var configuration = try directory.configuration()
         let cluster = try applyFlags(to: &configuration)
         try Self.checkBackend(of: configuration)
-        if let aside = try existing.mark(peers: invitation.cluster.controllers, movingDataAside: true) {
-            Output.note("moved the node's data to \(aside); delete it once nothing is missing")
+        if let movedDataPath = try rejoiningDirectory.markAsMember(
+            peers: invitation.cluster.controllers, movingDataAside: true)
+        {
+            Output.note("moved the node's data to \(movedDataPath); delete it once nothing is missing")
         }
         try directory.enroll(invitation, configuration)
         return cluster
     }
 
     /// Validates the invitation with the controller, and returns it updated with the cluster's current settings.
-    private func confirm(_ file: InvitationFile) async throws -> InvitationFile {
+    private func confirmInvitation(_ file: InvitationFile) async throws -> InvitationFile {
         let (name, ticket) = (file.cluster.name, try file.cluster.ticket())
         guard overrides.node ?? name == name else {
             throw CommandFailure(.error, "the invitation is for the node \(name); omit --name")
@@ -94,7 +96,7 @@ struct NodeJoin {
 
     /// Returns the configuration of a node that has already joined. Service managers restart a node with the same
     /// `--join` command, so this must work without the controller and without the invitation file.
-    private func resume(_ ticket: JoinTicket) async throws -> ClusterConfiguration {
+    private func configurationForRestart(_ ticket: JoinTicket) async throws -> ClusterConfiguration {
         var problem: String?
         if let urls {
             if let id = await Self.clusterID(at: urls), id != String(ticket.cluster) { problem = "another cluster" }
@@ -118,8 +120,8 @@ struct NodeJoin {
         if configuration.text != saved {
             try Self.checkBackend(of: configuration)
             // Taking the lock fails if the node is running.
-            let claim = try DataDirectory.exclusiveLock(directory.path)
-            defer { claim.release() }
+            let directoryLock = try DataDirectory.exclusiveLock(directory.path)
+            defer { directoryLock.release() }
             try directory.save(configuration)
         }
         return cluster
@@ -142,16 +144,18 @@ struct NodeJoin {
             isLocal: { _ in true })
     }
 
-    private func configure(_ invitation: InvitationFile) async throws -> (JoinConfiguration, ClusterConfiguration) {
-        let offer = invitation.cluster
-        var configuration = try Self.template(offer)
-        guard configuration.isSecured == (invitation.credentials != nil) else { throw Self.needsInvitation }
-        configuration.set(node: "name", to: offer.name)
-        let addresses = ListenAddresses(taken: Set(offer.addresses))
+    private func makeConfiguration(_ invitation: InvitationFile) async throws -> (
+        JoinConfiguration, ClusterConfiguration
+    ) {
+        let joinDocument = invitation.cluster
+        var configuration = try Self.template(joinDocument)
+        guard configuration.isSecured == (invitation.credentials != nil) else { throw Self.invitationRequiredError }
+        configuration.set(node: "name", to: joinDocument.name)
+        let addresses = ListenAddresses(reservedAddresses: Set(joinDocument.addresses))
         let listen = overrides[.nodeListen].flatMap { NetworkAddress($0) }
         var host = invitation.host ?? overrides[.nodeAdvertise].flatMap { NetworkAddress($0)?.host }
         if host == nil, listen?.isWildcard == false { host = listen?.host }
-        if host == nil, let controller = configuration.controller {
+        if host == nil, let controller = configuration.controllerAddress {
             host = try await ListenAddresses.localHost(towards: controller)
         }
         guard let host else { throw CommandFailure(.error, "the cluster reported no controller address") }
@@ -161,8 +165,9 @@ struct NodeJoin {
         ]
         for (prefix, setting, port, fallback) in ports {
             var address = overrides[setting].flatMap { NetworkAddress($0) }
-            if address == nil, setting != .nodeControlListen || !offer.controllers.isEmpty {
-                address = try await addresses.free(on: listen?.host ?? host, preferring: port, fallback: fallback)
+            if address == nil, setting != .nodeControlListen || !joinDocument.controllers.isEmpty {
+                address = try await addresses.freeAddress(
+                    on: listen?.host ?? host, preferring: port, fallback: fallback)
             }
             guard let address else { continue }
             configuration.set(node: prefix + "listen", to: address.description)
@@ -183,7 +188,7 @@ struct NodeJoin {
         configuration = directory.relocated(configuration)
         let cluster = try applyFlags(to: &configuration)
         try Self.checkBackend(of: configuration)
-        for node in cluster.nodes { try await addresses.check(node) }
+        for node in cluster.nodes { try await addresses.requireAvailable(node) }
         return (configuration, cluster)
     }
 
@@ -200,10 +205,10 @@ struct NodeJoin {
         return chosen?.type ?? BackendRegistry.defaultType
     }
 
-    static func template(_ offer: JoinDocument) throws -> JoinConfiguration {
-        var configuration = try JoinConfiguration(text: offer.template, source: "(the new node's configuration)")
-        configuration.set(partitions: offer.partitions)
-        if let first = offer.controllers.first { configuration.set(controller: first) }
+    static func template(_ joinDocument: JoinDocument) throws -> JoinConfiguration {
+        var configuration = try JoinConfiguration(text: joinDocument.template, source: "(the new node's configuration)")
+        configuration.set(partitions: joinDocument.partitions)
+        if let first = joinDocument.controllers.first { configuration.set(controller: first) }
         return configuration
     }
 
@@ -218,7 +223,7 @@ struct NodeJoin {
 
     /// A client that authenticates with the invitation's certificate.
     private static func client(for invitation: InvitationFile) throws -> CommandClient {
-        guard let first = try template(invitation.cluster).controller else {
+        guard let first = try template(invitation.cluster).controllerAddress else {
             throw CommandFailure(.error, "the invitation names no controller; create a new one with `kv invite`")
         }
         let addresses = [first.description] + invitation.cluster.controllers.dropFirst()
@@ -231,7 +236,7 @@ struct NodeJoin {
     private static func fetchJoinDocument(_ client: CommandClient, _ target: String) async throws -> JoinDocument {
         do {
             return try await Retry(for: retryTimeout).run(
-                explanation: { $0 }, { try await client.document(target, as: JoinDocument.self) })
+                explanation: { $0 }, { try await client.fetchDocument(target, as: JoinDocument.self) })
         } catch let failure as CommandFailure {
             // The invitation supplies the CA, so replace the usual advice to set KV_CA.
             let cause = failure.message.replacing(
@@ -240,7 +245,7 @@ struct NodeJoin {
         }
     }
 
-    private struct Identity: Decodable {
+    private struct ClusterIDDocument: Decodable {
         var clusterID: String?
 
         private enum CodingKeys: String, CodingKey { case clusterID = "cluster_id" }
@@ -249,7 +254,7 @@ struct NodeJoin {
     private static func clusterID(at urls: [String]) async -> String? {
         do {
             let client = client(urls, to: .anyServer, timeout: .seconds(1))
-            return try await client.document("/health", as: Identity.self).clusterID
+            return try await client.fetchDocument("/health", as: ClusterIDDocument.self).clusterID
         } catch {
             Output.note("starting with the saved configuration: \(error.message)")
             return nil

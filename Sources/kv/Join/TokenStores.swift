@@ -24,8 +24,8 @@ struct TokenOptions: ParsableArguments {
     @OptionGroup var target: TargetOptions
 
     func store() throws -> any TokenStore {
-        let hasFile = place.source.path(place.source.overrides()) != nil
-        if target.url != nil || !hasFile && target.urls != nil { return ClusterTokens(target) }
+        let hasConfigurationFile = place.source.path(place.source.overrides()) != nil
+        if target.url != nil || !hasConfigurationFile && target.urls != nil { return ClusterTokens(target) }
         let (cluster, directory) = try place.load()
         let backends = cluster.nodes.map(\.backend) + [cluster.controller?.backend].compactMap { $0 }
         return LocalTokens(path: directory.tokens, dataDirectories: backends.map(\.path))
@@ -43,18 +43,18 @@ struct ClusterTokens: TokenStore {
     }
 
     func list() async throws -> [TokensDocument.Token] {
-        try await client.document("/tokens", as: TokensDocument.self).tokens
+        try await client.fetchDocument("/tokens", as: TokensDocument.self).tokens
     }
 
     func add(_ name: String, rights: Grant.Rights, prefix: String?) async throws {
-        try await change(.post, name, [("rights", rights.rawValue), ("prefix", prefix)])
+        try await changeTokens(.post, name, [("rights", rights.rawValue), ("prefix", prefix)])
     }
 
-    func revoke(_ name: String, id: String?) async throws { try await change(.delete, name, [("id", id)]) }
+    func revoke(_ name: String, id: String?) async throws { try await changeTokens(.delete, name, [("id", id)]) }
 
     func backup() async throws -> TokenLedger {
         try await waitUntilTokensAreCollected()
-        return try await client.document("/tokens/backup", as: TokenLedger.self)
+        return try await client.fetchDocument("/tokens/backup", as: TokenLedger.self)
     }
 
     func restore(_ backup: TokenLedger) async throws -> Int {
@@ -63,36 +63,39 @@ struct ClusterTokens: TokenStore {
             .post, "/tokens/restore", headers: [("content-type", "application/json")],
             body: Array(JSONEncoder().encode(backup)))
         let document = try client.decode(TokensDocument.self, from: response)
-        try await awaitProcesses(document)
+        try await waitUntilApplied(document)
         return document.tokens.count
     }
 
-    private func change(_ method: Transport.Method, _ name: String, _ parameters: [(String, String?)]) async throws {
+    private func changeTokens(_ method: Transport.Method, _ name: String, _ parameters: [(String, String?)])
+        async throws
+    {
         try await waitUntilTokensAreCollected()
         let response = try await client.request(method, target.query("/tokens", [("name", name)] + parameters))
         let document = try client.decode(TokensDocument.self, from: response)
         if let token = document.token { Output.line(token) }
-        try await awaitProcesses(document)
+        try await waitUntilApplied(document)
     }
 
     /// Waits until the controller can list the tokens. In a new cluster, the controller first has to collect them from
     /// a few heartbeats.
     private func waitUntilTokensAreCollected() async throws {
-        _ = try await Retry(for: .milliseconds(target.timeout)).run(explanation: { $0 }, { try await list() })
+        _ = try await Retry(for: .milliseconds(target.timeoutMilliseconds)).run(
+            explanation: { $0 }, { try await list() })
     }
 
     /// Waits, up to the timeout, for all processes to apply the change, so that a script can rely on it.
-    private func awaitProcesses(_ response: TokensDocument) async throws {
+    private func waitUntilApplied(_ response: TokensDocument) async throws {
         var document = response
-        let deadline = ContinuousClock.now + .milliseconds(target.timeout)
+        let deadline = ContinuousClock.now + .milliseconds(target.timeoutMilliseconds)
         while !document.lagging.isEmpty, ContinuousClock.now < deadline {
             try await Task.sleep(for: .milliseconds(100))
             do {
-                document = try await client.document("/tokens", as: TokensDocument.self)
+                document = try await client.fetchDocument("/tokens", as: TokensDocument.self)
             } catch {
                 // A 401 means that the caller has revoked its own token. The controller has then already waited for the
                 // processes.
-                if error.status != 401 { Output.note("cannot check the progress of the change: \(error.message)") }
+                if error.httpStatus != 401 { Output.note("cannot check the progress of the change: \(error.message)") }
                 break
             }
         }
@@ -110,7 +113,8 @@ private struct LocalTokens: TokenStore {
     let path: String
     let dataDirectories: [String]
 
-    private func replicas(warns: Bool) -> [TokenReplica] {
+    /// Reads the copy of the cluster's tokens that each process on this machine keeps in its data directory.
+    private func readTokenReplicas(warns: Bool) -> [TokenReplica] {
         Set(dataDirectories).sorted().compactMap { directory in
             do {
                 return try TokenReplica.read(TokenReplica.path(inDataDirectory: directory))
@@ -123,15 +127,15 @@ private struct LocalTokens: TokenStore {
 
     /// Returns the valid tokens: those in `file`, merged with those that this machine's processes have received from
     /// the cluster.
-    private func valid(with file: TokenFile) -> [TokenLedger.Token] {
-        received(with: file)?.tokens ?? file.entries.map(\.token)
+    private func validTokens(with file: TokenFile) -> [TokenLedger.Token] {
+        receivedLedger(with: file)?.tokens ?? file.entries.map(\.token)
     }
 
     /// The tokens that this machine's processes have received from the cluster, merged with `file`; `nil` if no process
     /// has received any.
-    private func received(with file: TokenFile) -> TokenLedger? {
+    private func receivedLedger(with file: TokenFile) -> TokenLedger? {
         var ledger: TokenLedger?
-        for var replica in replicas(warns: true) {
+        for var replica in readTokenReplicas(warns: true) {
             replica.importFile(file)
             ledger = replica.ledger.merging(ledger)
         }
@@ -140,25 +144,25 @@ private struct LocalTokens: TokenStore {
 
     func backup() throws -> TokenLedger {
         let file = try TokenFile(path: path)
-        if let ledger = received(with: file) { return ledger }
+        if let ledger = receivedLedger(with: file) { return ledger }
         Output.note("warning: only the tokens in \(path) are known on this machine; use --url to save the cluster's")
         return file.ledger
     }
 
     func restore(_ backup: TokenLedger) async throws -> Int {
         var file = try TokenFile(path: path)
-        let running = received(with: file)
-        let known = running ?? file.ledger
-        let merged = known.merging(backup)
+        let clusterLedger = receivedLedger(with: file)
+        let currentLedger = clusterLedger ?? file.ledger
+        let merged = currentLedger.merging(backup)
         guard merged.tokens.contains(where: { $0.rights == "admin" }) else {
             throw CommandFailure(.error, "this would leave no admin token; add another admin token first")
         }
-        let skipped = file.restore(backup, known: known)
+        let skipped = file.restore(backup, existing: currentLedger)
         try file.write(to: path)
-        if running == nil {
+        if clusterLedger == nil {
             Output.note("copy \(path) to every machine of the cluster")
         } else {
-            try await confirm(revocationOf: known.tokens.filter { merged.revoked.contains($0.fingerprint) })
+            try await waitForRevocation(of: currentLedger.tokens.filter { merged.revoked.contains($0.fingerprint) })
         }
         guard skipped.isEmpty else {
             throw CommandFailure(
@@ -172,19 +176,19 @@ private struct LocalTokens: TokenStore {
     }
 
     func list() throws -> [TokensDocument.Token] {
-        valid(with: try TokenFile(path: path)).map {
+        validTokens(with: try TokenFile(path: path)).map {
             .init(name: $0.name, rights: $0.rights, prefix: $0.prefix, id: $0.fingerprint)
         }
     }
 
     func add(_ name: String, rights: Grant.Rights, prefix: String?) async throws {
         var file = try TokenFile(path: path)
-        let (token, old) = (AccessToken(name: name), valid(with: file).filter { $0.name == name })
-        file.revoke(old)
+        let (token, previousTokens) = (AccessToken(name: name), validTokens(with: file).filter { $0.name == name })
+        file.revoke(previousTokens)
         file.set(.init(token, name: name, rights: rights, prefix: prefix))
         try file.write(to: path)
         Output.line(token.text)
-        try await confirm(revocationOf: old)
+        try await waitForRevocation(of: previousTokens)
     }
 
     func revoke(_ name: String, id: String?) async throws {
@@ -192,24 +196,24 @@ private struct LocalTokens: TokenStore {
         func matches(_ token: TokenLedger.Token) -> Bool {
             token.name == name && (id == nil || token.fingerprint == id)
         }
-        let old = valid(with: file).filter(matches)
-        file.revoke(old)
+        let previousTokens = validTokens(with: file).filter(matches)
+        file.revoke(previousTokens)
         // Names are unique within the file.
-        guard file.entries.contains(where: { matches($0.token) }) && file.remove(name) || !old.isEmpty else {
+        guard file.entries.contains(where: { matches($0.token) }) && file.remove(name) || !previousTokens.isEmpty else {
             let suffix: String = id == nil ? "" : " with this ID"
             throw CommandFailure(
                 .error, "there is no token '\(name)'\(suffix); run `kv security list` to see the names")
         }
         try file.write(to: path)
-        try await confirm(revocationOf: old)
+        try await waitForRevocation(of: previousTokens)
     }
 
     /// Waits briefly for a process on this machine to pick up the revocation, and prints a warning if none does. A
     /// revocation in a file that no running process reads must not look like a success.
-    private func confirm(revocationOf tokens: [TokenLedger.Token]) async throws {
+    private func waitForRevocation(of tokens: [TokenLedger.Token]) async throws {
         guard let fingerprint = tokens.first?.fingerprint else { return }
         for _ in 0..<30 {
-            let saved = replicas(warns: false)
+            let saved = readTokenReplicas(warns: false)
             if saved.contains(where: { $0.ledger.revoked.contains(fingerprint) }) { return }
             if saved.isEmpty { break }
             try await Task.sleep(for: .milliseconds(100))

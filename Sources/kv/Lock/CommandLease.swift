@@ -5,13 +5,14 @@ import KVProtocols
 protocol CommandLease: Sendable {
     /// The time at which the command is stopped, unless the lease is renewed first.
     var deadline: ContinuousClock.Instant { get }
-    var overdueError: StoreError { get }
+    /// The error to report if the command was stopped because `deadline` passed.
+    var renewalOverdueError: StoreError { get }
     /// The values for `KV_FENCING_TOKEN` and `KV_LOCK_OWNER`; `nil` leaves those variables unchanged.
     var fencing: (token: String, owner: String)? { get }
 
     /// Renews the lease until it is lost or the task is cancelled. Returns the reason for the loss, or `nil` after a
     /// cancellation.
-    func keep(onRenewal: @escaping @Sendable () -> Void) async -> StoreError?
+    func renewUntilLost(onRenewal: @escaping @Sendable () -> Void) async -> StoreError?
 }
 
 extension HeldLock: CommandLease {
@@ -21,11 +22,11 @@ extension HeldLock: CommandLease {
 extension StoreSession: CommandLease {
     var fencing: (token: String, owner: String)? { nil }
 
-    var overdueError: StoreError {
+    var renewalOverdueError: StoreError {
         StoreError(.lockLost, "lost the session: \(lost.first?.description ?? "its keys were not renewed in time")")
     }
 
-    func keep(onRenewal: @escaping @Sendable () -> Void) async -> StoreError? {
-        await waitForLoss(onRenewal: onRenewal) == nil ? nil : overdueError
+    func renewUntilLost(onRenewal: @escaping @Sendable () -> Void) async -> StoreError? {
+        await waitForLoss(onRenewal: onRenewal) == nil ? nil : renewalOverdueError
     }
 }

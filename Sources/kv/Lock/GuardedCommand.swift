@@ -14,11 +14,11 @@ final class GuardedCommand: Sendable {
     private struct State {
         var isStarted = false
         /// A signal that arrived before the command started.
-        var interruption: Int32?
+        var interruptingSignal: Int32?
         var onInterruption: (@Sendable () -> Void)?
     }
 
-    private static let lostStatus: Int32 = 7
+    private static let leaseLostExitStatus: Int32 = 7
 
     private let watchdog: kv_watchdog
     private let state = Mutex(State())
@@ -44,7 +44,7 @@ final class GuardedCommand: Sendable {
     func onInterruption(_ action: @escaping @Sendable () -> Void) {
         let isInterrupted = state.locked { state in
             state.onInterruption = action
-            return state.interruption != nil
+            return state.interruptingSignal != nil
         }
         if isInterrupted { action() }
     }
@@ -54,7 +54,7 @@ final class GuardedCommand: Sendable {
     func run(under lease: some CommandLease, on executor: any TaskExecutor) async throws -> kv_watchdog_result {
         let (results, continuation) = AsyncStream.makeStream(of: kv_watchdog_result.self)
         try state.locked { state in
-            guard state.interruption == nil else { throw CancellationError() }
+            guard state.interruptingSignal == nil else { throw CancellationError() }
             try WorkerThread.detach("kv-command") { [watchdog] in
                 var result = kv_watchdog_result()
                 if kv_watchdog_wait(watchdog, &result) { continuation.yield(result) }
@@ -62,11 +62,15 @@ final class GuardedCommand: Sendable {
             }
             state.isStarted = true
             kv_watchdog_start(
-                watchdog, Self.deadline(of: lease), lease.fencing?.token ?? "", lease.fencing?.owner ?? "")
+                watchdog, Self.watchdogDeadline(of: lease), lease.fencing?.token ?? "", lease.fencing?.owner ?? "")
         }
         let renewalTask = Task(executorPreference: executor) { [watchdog] in
-            let loss = await lease.keep { kv_watchdog_set_deadline(watchdog, Self.deadline(of: lease)) }
-            if loss != nil { kv_watchdog_set_deadline(watchdog, min(kv_watchdog_now(), Self.deadline(of: lease))) }
+            let loss = await lease.renewUntilLost {
+                kv_watchdog_set_deadline(watchdog, Self.watchdogDeadline(of: lease))
+            }
+            if loss != nil {
+                kv_watchdog_set_deadline(watchdog, min(kv_watchdog_now(), Self.watchdogDeadline(of: lease)))
+            }
             return loss
         }
         var iterator = results.makeAsyncIterator()
@@ -74,7 +78,7 @@ final class GuardedCommand: Sendable {
         renewalTask.cancel()
         let loss = await renewalTask.value
         guard let result else { throw CommandFailure(.error, "killed the command because its watchdog process died") }
-        if result.overdue { throw loss ?? lease.overdueError }
+        if result.overdue { throw loss ?? lease.renewalOverdueError }
         return result
     }
 
@@ -83,11 +87,11 @@ final class GuardedCommand: Sendable {
     func exit(after body: () async throws -> kv_watchdog_result) async throws {
         let result: kv_watchdog_result
         do {
-            defer { finish() }
+            defer { reapWatchdog() }
             result = try await body()
         } catch let error as StoreError where error.kind == .lockLost {
             Terminal.printError(error.message)
-            throw ExitCode(Self.lostStatus)
+            throw ExitCode(Self.leaseLostExitStatus)
         }
         if result.signal == SIGINT { kv_signals_exit(SIGINT) }
         // Exit directly. Returning would start another thread just to exit on the main actor, and there is no buffered
@@ -96,16 +100,16 @@ final class GuardedCommand: Sendable {
     }
 
     /// Reaps the watchdog. Does not return if a signal prevented the command from starting.
-    private func finish() {
+    private func reapWatchdog() {
         kv_watchdog_finish(watchdog)
-        if let signal = state.locked({ $0.interruption }) { kv_signals_exit(signal) }
+        if let signal = state.locked({ $0.interruptingSignal }) { kv_signals_exit(signal) }
     }
 
     private func handleNextSignal() {
         var isFromTerminal = false
         let signal = kv_signals_next(&isFromTerminal)
         let current = state.locked { state in
-            if !state.isStarted { state.interruption = signal }
+            if !state.isStarted { state.interruptingSignal = signal }
             return state
         }
         if !current.isStarted {
@@ -115,7 +119,7 @@ final class GuardedCommand: Sendable {
         }
     }
 
-    private static func deadline(of lease: some CommandLease) -> Int64 {
+    private static func watchdogDeadline(of lease: some CommandLease) -> Int64 {
         // Read the clocks in this order, so that a pause between the two reads makes the deadline earlier, not later.
         let now = kv_watchdog_now()
         return now + Int64((lease.deadline - ContinuousClock.now) / .milliseconds(1))

@@ -9,17 +9,17 @@ struct ExportReader: ImportSource {
     private static let etcdFields: Set<String> = ["header", "kvs", "more", "count"]
 
     private var json: JSONStream
-    private let leaseMilliseconds: UInt64?
+    private let leaseTTLMilliseconds: UInt64?
     private var parserState = ParserState.topLevel
     private var needsComma = false
-    private var count = 0
+    private var entryCount = 0
     /// Whether nothing but whitespace has been read.
     private(set) var isBlank: Bool = true
 
-    /// - Parameter leaseMilliseconds: the TTL for keys with an etcd lease.
-    init(_ json: JSONStream, leaseMilliseconds: UInt64?) {
+    /// - Parameter leaseTTLMilliseconds: the TTL for keys with an etcd lease.
+    init(_ json: JSONStream, leaseTTLMilliseconds: UInt64?) {
         self.json = json
-        self.leaseMilliseconds = leaseMilliseconds
+        self.leaseTTLMilliseconds = leaseTTLMilliseconds
     }
 
     mutating func next() throws -> ImportItem? {
@@ -28,20 +28,22 @@ struct ExportReader: ImportSource {
             case .topLevel:
                 guard let first = try json.peek() else { return nil }
                 isBlank = false
-                guard first == "[" || first == "{" else { throw unknownFormat }
-                if first == "{", !Self.etcdFields.contains(try json.peekFieldName()) { return try entry(assuming: .kv) }
-                try open(first, first == "[" ? .array : .etcdResponse)
+                guard first == "[" || first == "{" else { throw unknownFormatError }
+                if first == "{", !Self.etcdFields.contains(try json.peekFieldName()) {
+                    return try readEntry(assuming: .kv)
+                }
+                try enterContainer(first, first == "[" ? .array : .etcdResponse)
             case .array:
-                if try hasElement(before: "]", in: .topLevel) { return try entry(assuming: nil) }
+                if try advanceToElement(before: "]", in: .topLevel) { return try readEntry(assuming: nil) }
             case .etcdEntries:
-                if try hasElement(before: "]", in: .etcdResponse) { return try entry(assuming: .etcd) }
+                if try advanceToElement(before: "]", in: .etcdResponse) { return try readEntry(assuming: .etcd) }
             case .etcdResponse:
-                if try hasElement(before: "}", in: .topLevel), let item = try etcdField() { return item }
+                if try advanceToElement(before: "}", in: .topLevel), let item = try readEtcdField() { return item }
             }
         }
     }
 
-    private var unknownFormat: CommandFailure {
+    private var unknownFormatError: CommandFailure {
         json.failure(
             """
             unknown format; expected the uncompressed output of `kv export`, `consul kv export` or \
@@ -49,12 +51,14 @@ struct ExportReader: ImportSource {
             """)
     }
 
-    private mutating func open(_ bracket: Unicode.Scalar, _ inner: ParserState) throws {
+    private mutating func enterContainer(_ bracket: Unicode.Scalar, _ inner: ParserState) throws {
         try json.expect(bracket)
         (parserState, needsComma) = (inner, false)
     }
 
-    private mutating func hasElement(before bracket: Unicode.Scalar, in outer: ParserState) throws -> Bool {
+    /// Consumes the comma before the next element and returns `true`. At the closing `bracket`, consumes that instead,
+    /// switches to the state `outer` and returns `false`.
+    private mutating func advanceToElement(before bracket: Unicode.Scalar, in outer: ParserState) throws -> Bool {
         defer { needsComma = true }
         if try json.accept(bracket) {
             parserState = outer
@@ -64,27 +68,27 @@ struct ExportReader: ImportSource {
         return true
     }
 
-    private mutating func etcdField() throws -> ImportItem? {
-        let name = String(decoding: try json.value { try $0.string("a field name") }, as: UTF8.self)
-        guard Self.etcdFields.contains(name) else { throw unknownFormat }
+    private mutating func readEtcdField() throws -> ImportItem? {
+        let name = String(decoding: try json.parseValue { try $0.string("a field name") }, as: UTF8.self)
+        guard Self.etcdFields.contains(name) else { throw unknownFormatError }
         try json.expect(":")
         switch name {
-        case "kvs": try open("[", .etcdEntries)
+        case "kvs": try enterContainer("[", .etcdEntries)
         case "more":
-            guard try json.value({ try $0.boolean() }) else { break }
+            guard try json.parseValue({ try $0.boolean() }) else { break }
             return .failure("the remaining keys: the etcd export is incomplete; run etcdctl without --limit")
-        default: _ = try json.value { try $0.skipValue() }
+        default: _ = try json.parseValue { try $0.skipValue() }
         }
         return nil
     }
 
-    private mutating func entry(assuming format: ExportRecord.Format?) throws -> ImportItem {
-        if let first = try json.peek(), first != "{", count == 0 { throw unknownFormat }
+    private mutating func readEntry(assuming format: ExportRecord.Format?) throws -> ImportItem {
+        if let first = try json.peek(), first != "{", entryCount == 0 { throw unknownFormatError }
         let line = json.line
-        let record = try json.value { try ExportRecord(&$0, assuming: format) }
-        guard record.hasKey || count > 0 else { throw unknownFormat }
-        count += 1
-        let leaseExpiry = leaseMilliseconds.map { Clocks.wallMilliseconds() + $0 } ?? 0
-        return record.item(number: count, line: line, leaseExpiry: leaseExpiry)
+        let record = try json.parseValue { try ExportRecord(&$0, assuming: format) }
+        guard record.hasKey || entryCount > 0 else { throw unknownFormatError }
+        entryCount += 1
+        let leaseExpiry = leaseTTLMilliseconds.map { Clocks.wallMilliseconds() + $0 } ?? 0
+        return record.item(number: entryCount, line: line, leaseExpiry: leaseExpiry)
     }
 }

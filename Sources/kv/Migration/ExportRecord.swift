@@ -8,18 +8,18 @@ struct ExportRecord {
     enum Format { case kv, etcd, consul }
 
     /// The longest TTL that the HTTP API accepts, minus a day for clock skew.
-    private static let longestTTLMilliseconds: UInt64 = (100 * 365 - 1) * 86_400_000
+    private static let maximumTTLMilliseconds: UInt64 = (100 * 365 - 1) * 86_400_000
 
     private var format: Format?
     private var key: [UInt8]?
     private var value: [UInt8]?
     private var encoding: String?
     private var expiresAt: UInt64 = 0
-    private var hasFlags = false
-    private var hasLease = false
+    private var hasConsulFlags = false
+    private var hasEtcdLease = false
     /// Descriptions of the entry's Consul Enterprise namespace and partition, for warnings. Default values are omitted.
-    private var scopes: [String] = []
-    private var problem: String?
+    private var consulScopes: [String] = []
+    private var fieldError: String?
 
     var hasKey: Bool { key != nil }
 
@@ -32,13 +32,13 @@ struct ExportRecord {
             if json.acceptNull() { return }
             let start = json
             do throws(JSONError) {
-                try read(name, &json)
+                try readField(name, &json)
             } catch {
                 // Skip the field, because a value of the wrong type fails only this entry. If the error was a syntax
                 // error, skipping throws it again.
                 json = start
                 _ = try json.skipValue()
-                problem = "the field \"\(name.prefix(64))\" is invalid: \(error.message)"
+                fieldError = "the field \"\(name.prefix(64))\" is invalid: \(error.message)"
             }
         }
     }
@@ -50,7 +50,7 @@ struct ExportRecord {
         func failure(_ reason: String) -> ImportItem {
             .failure("\(ImportReport.quoted(decodedKey ?? key ?? [])) (entry \(number), line \(line)): \(reason)")
         }
-        if let problem { return failure(problem) }
+        if let fieldError { return failure(fieldError) }
         guard let decodedKey else { return failure(hasKey ? "the key is not valid base64" : "it has no key") }
         guard format != nil || encoding != nil else {
             return failure("the value could be text or base64; add \"flags\": 0 for Consul's format, or use JSON Lines")
@@ -61,26 +61,26 @@ struct ExportRecord {
         guard let bytes = format == .kv && encoding == nil ? value : Base64.decode(value ?? []) else {
             return failure("the value is not valid base64")
         }
-        var warnings: [String] = scopes.map { "its Consul \($0) is not imported" }
-        if hasFlags { warnings.append("its Consul flags are not imported") }
-        if hasLease, leaseExpiry == 0 {
+        var warnings: [String] = consulScopes.map { "its Consul \($0) is not imported" }
+        if hasConsulFlags { warnings.append("its Consul flags are not imported") }
+        if hasEtcdLease, leaseExpiry == 0 {
             warnings.append("it had an etcd lease, but will not expire without --lease-ttl")
         }
-        let (expiry, latest) = (
-            hasLease ? leaseExpiry : expiresAt, Clocks.wallMilliseconds() + Self.longestTTLMilliseconds
+        let (expiry, latestExpiry) = (
+            hasEtcdLease ? leaseExpiry : expiresAt, Clocks.wallMilliseconds() + Self.maximumTTLMilliseconds
         )
-        if expiry > latest { warnings.append("its TTL is shortened to the limit of 100 years") }
+        if expiry > latestExpiry { warnings.append("its TTL is shortened to the limit of 100 years") }
         do throws(KeyError) {
             let key = try Key(validating: decodedKey)
             return .entry(
-                ImportEntry(key: key, value: bytes, expiresAt: min(expiry, latest)),
+                ImportEntry(key: key, value: bytes, expiresAt: min(expiry, latestExpiry)),
                 warning: warnings.isEmpty ? nil : warnings.joined(separator: "; "))
         } catch {
             return failure(error.description)
         }
     }
 
-    private mutating func read(_ name: String, _ json: inout JSONScanner) throws(JSONError) {
+    private mutating func readField(_ name: String, _ json: inout JSONScanner) throws(JSONError) {
         switch name {
         case "key": key = try json.string()
         case "value": value = try json.string()
@@ -91,11 +91,13 @@ struct ExportRecord {
             // silently be skipped as expired.
             guard time >= 100_000_000_000 else { throw json.error("expected milliseconds since 1970") }
             expiresAt = UInt64(time)
-        case "flags": hasFlags = try json.double() != 0
+        case "flags": hasConsulFlags = try json.double() != 0
         case "namespace", "partition":
             let scope: [UInt8] = try json.string()
-            if !scope.isEmpty, scope != Array("default".utf8) { scopes.append("\(name) \(ImportReport.quoted(scope))") }
-        case "lease": hasLease = try json.double() != 0
+            if !scope.isEmpty, scope != Array("default".utf8) {
+                consulScopes.append("\(name) \(ImportReport.quoted(scope))")
+            }
+        case "lease": hasEtcdLease = try json.double() != 0
         case "create_revision", "mod_revision":
             format = .etcd
             _ = try json.skipValue()

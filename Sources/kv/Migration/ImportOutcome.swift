@@ -1,9 +1,9 @@
 /// The result of importing a batch of entries.
 struct ImportOutcome: Sendable {
-    var written = 0
-    var present = 0
-    var expired = 0
+    var writtenCount = 0
+    var alreadyPresentCount = 0
+    var expiredCount = 0
     /// The keys that exist with a different value, quoted for display.
-    var different: [String] = []
+    var conflictingKeys: [String] = []
     var failures: [String] = []
 }

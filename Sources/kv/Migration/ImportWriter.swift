@@ -11,21 +11,22 @@ import KVSystem
 struct ImportWriter: Sendable {
     private struct Write {
         let entry: ImportEntry
-        var replacing: Entry?
+        /// The stored entry that the write replaces, as it was last read; `nil` if the key is expected to be absent.
+        var replacedEntry: Entry?
         /// Whether an earlier attempt had an unknown outcome.
-        var isInDoubt = false
+        var hadUnknownOutcome = false
 
-        /// Whether `stored`, the key's current state, shows that the key was written or deleted since `replacing` was
-        /// read. Versions are not compared, because a failover can change the version without a write.
+        /// Whether `stored`, the key's current state, shows that the key was written or deleted since `replacedEntry`
+        /// was read. Versions are not compared, because a failover can change the version without a write.
         func isOutdated(by stored: Entry?) -> Bool {
             guard let stored else {
-                return replacing.map { $0.expiresAt ?? .max > Clocks.wallMilliseconds() } ?? false
+                return replacedEntry.map { $0.expiresAt ?? .max > Clocks.wallMilliseconds() } ?? false
             }
-            return stored.value != replacing?.value || stored.expiresAt != replacing?.expiresAt
+            return stored.value != replacedEntry?.value || stored.expiresAt != replacedEntry?.expiresAt
         }
     }
 
-    private enum Attempt {
+    private enum AttemptResult {
         case done
         case conflict
         case rejected(String)
@@ -42,45 +43,46 @@ struct ImportWriter: Sendable {
     let isDryRun: Bool
     var purpose = WritePurpose.importing
     /// Whether a write of a single entry sends the absolute expiry time instead of a TTL.
-    var isExpiryExact = false
+    var sendsAbsoluteExpiry = false
 
     /// Whether the expiry time `stored` in the cluster matches the time `saved` in a snapshot. Unless `isExact`, the
     /// restore sends the expiry as a TTL, which clock skew shifts, so this only compares whether the key expires at
     /// all.
-    static func isRestored(_ saved: UInt64, as stored: UInt64, isExact: Bool) -> Bool {
+    static func expiryMatches(_ saved: UInt64, stored: UInt64, isExact: Bool) -> Bool {
         isExact ? max(saved, stored) - min(saved, stored) <= expiryToleranceMilliseconds : (saved == 0) == (stored == 0)
     }
 
-    private var rewritesEqualValues: Bool { overwrites && purpose == .restoring }
+    /// Whether this is a restore that overwrites existing keys. It writes a key even if the value is already equal.
+    private var isOverwritingRestore: Bool { overwrites && purpose == .restoring }
 
     func write(_ entries: [ImportEntry]) async throws -> ImportOutcome {
         var outcome = ImportOutcome()
-        var rest = entries[...]
-        while !rest.isEmpty {
+        var remaining = entries[...]
+        while !remaining.isEmpty {
             // A transaction can write a key only once.
             var seen: Set<Key> = []
-            let distinct = rest.prefix { seen.insert($0.key).inserted }
+            let distinct = remaining.prefix { seen.insert($0.key).inserted }
             try await write(distinct.map { Write(entry: $0) }, &outcome)
-            rest = rest.dropFirst(distinct.count)
+            remaining = remaining.dropFirst(distinct.count)
         }
         return outcome
     }
 
-    private func write(_ all: [Write], _ outcome: inout ImportOutcome) async throws {
+    private func write(_ batch: [Write], _ outcome: inout ImportOutcome) async throws {
         let deadline = ContinuousClock.now + purpose.retryTimeout
-        var writes = all
+        var writes = batch
         // A restore that overwrites must read first. Otherwise, after an unknown outcome, it could not distinguish the
         // key's old value from a value that another client wrote after the restore's write.
-        var needsRead = isDryRun || rewritesEqualValues
+        var needsRead = isDryRun || isOverwritingRestore
         var conflicts = 0
         while conflicts < 3 || (writes.count == 1 && ContinuousClock.now < deadline) {
             guard let key = writes.first?.entry.key else { return }
-            let result: Attempt = try await purpose.run(at: key, Retry(for: deadline - .now)) {
+            let result: AttemptResult = try await purpose.run(at: key, Retry(for: deadline - .now)) {
                 defer { needsRead = true }
                 return try await attempt(&writes, needsRead: needsRead, &outcome)
             }
             switch result {
-            case .done: return outcome.written += writes.count
+            case .done: return outcome.writtenCount += writes.count
             case .conflict: conflicts += 1
             case .rejected(let reason): return try await writeSeparately(writes, reason, &outcome)
             }
@@ -92,19 +94,19 @@ struct ImportWriter: Sendable {
     /// `outcome`.
     private func attempt(
         _ writes: inout [Write], needsRead: Bool, _ outcome: inout ImportOutcome
-    ) async throws -> Attempt {
+    ) async throws -> AttemptResult {
         let now = Clocks.wallMilliseconds()
-        let live = writes.filter { $0.entry.expiresAt == 0 || $0.entry.expiresAt > now }
-        outcome.expired += writes.count - live.count
-        writes = live
+        let unexpired = writes.filter { $0.entry.expiresAt == 0 || $0.entry.expiresAt > now }
+        outcome.expiredCount += writes.count - unexpired.count
+        writes = unexpired
         do throws(StoreError) {
-            if needsRead { writes = try await compare(writes, &outcome) }
+            if needsRead { writes = try await filterNeededWrites(writes, &outcome) }
             return try await commit(writes) ? .done : .conflict
         } catch {
             if error.kind == .invalid { return .rejected(error.message) }
-            if error.mayHaveHappened { for index in writes.indices { writes[index].isInDoubt = true } }
+            if error.mayHaveHappened { for index in writes.indices { writes[index].hadUnknownOutcome = true } }
             let isUnreadable = error.kind == .unavailable && error.code == "storage_failed"
-            guard isUnreadable, rewritesEqualValues, writes.count == 1, !writes[0].isInDoubt else {
+            guard isUnreadable, isOverwritingRestore, writes.count == 1, !writes[0].hadUnknownOutcome else {
                 throw CommandFailure(error)
             }
             try await replaceUnreadable(writes[0].entry)
@@ -136,24 +138,26 @@ struct ImportWriter: Sendable {
     }
 
     /// Reads the keys and returns the writes that are still needed.
-    private func compare(_ writes: [Write], _ outcome: inout ImportOutcome) async throws(StoreError) -> [Write] {
+    private func filterNeededWrites(_ writes: [Write], _ outcome: inout ImportOutcome) async throws(StoreError)
+        -> [Write]
+    {
         var needed: [Write] = []
         for (var write, stored) in zip(writes, try await read(writes)) {
-            if rewritesEqualValues, write.isInDoubt, write.isOutdated(by: stored) {
+            if isOverwritingRestore, write.hadUnknownOutcome, write.isOutdated(by: stored) {
                 // The key has changed, either through this writer's earlier attempt or through another client. Do not
                 // write again, because another client's change may have come after that attempt and must be kept.
                 if stored?.value == write.entry.value {
-                    outcome.written += 1
+                    outcome.writtenCount += 1
                 } else {
-                    outcome.different.append(ImportReport.quoted(write.entry.key.bytes))
+                    outcome.conflictingKeys.append(ImportReport.quoted(write.entry.key.bytes))
                 }
-            } else if !rewritesEqualValues, let stored, matches(stored, write.entry) {
-                outcome.present += 1
+            } else if !isOverwritingRestore, let stored, matches(stored, write.entry) {
+                outcome.alreadyPresentCount += 1
             } else if stored == nil || overwrites {
-                write.replacing = stored
+                write.replacedEntry = stored
                 needed.append(write)
             } else {
-                outcome.different.append(ImportReport.quoted(write.entry.key.bytes))
+                outcome.conflictingKeys.append(ImportReport.quoted(write.entry.key.bytes))
             }
         }
         return needed
@@ -171,18 +175,20 @@ struct ImportWriter: Sendable {
         let expiresAt = stored.expiresAt ?? 0
         if purpose == .restoring {
             return stored.value == entry.value
-                && Self.isRestored(entry.expiresAt, as: expiresAt, isExact: isExpiryExact)
+                && Self.expiryMatches(entry.expiresAt, stored: expiresAt, isExact: sendsAbsoluteExpiry)
         }
-        let shift = max(expiresAt, entry.expiresAt) - min(expiresAt, entry.expiresAt)
-        return stored.value == entry.value && (!overwrites || shift <= Self.expiryToleranceMilliseconds)
+        let expiryDifference = max(expiresAt, entry.expiresAt) - min(expiresAt, entry.expiresAt)
+        return stored.value == entry.value && (!overwrites || expiryDifference <= Self.expiryToleranceMilliseconds)
     }
 
     /// Sends the writes. Returns `false` if a condition failed and nothing was written.
     private func commit(_ writes: [Write]) async throws(StoreError) -> Bool {
         guard let first = writes.first, !isDryRun else { return true }
-        if writes.count > 1 { return try await store.commit(json: Self.transaction(writes), near: first.entry.key) }
+        if writes.count > 1 {
+            return try await store.commit(json: Self.transaction(writes), routingKey: first.entry.key)
+        }
         do throws(StoreError) {
-            try await put(first.entry, first.replacing.map { .ifVersion($0.version) } ?? .ifAbsent)
+            try await put(first.entry, first.replacedEntry.map { .ifVersion($0.version) } ?? .ifAbsent)
             return true
         } catch {
             guard error.kind == .conflict else { throw error }
@@ -191,7 +197,9 @@ struct ImportWriter: Sendable {
     }
 
     private func put(_ entry: ImportEntry, _ condition: StoreClient.Condition) async throws(StoreError) {
-        if isExpiryExact { return try await store.put(entry.key, entry.value, expiresAt: entry.expiresAt, condition) }
+        if sendsAbsoluteExpiry {
+            return try await store.put(entry.key, entry.value, expiresAt: entry.expiresAt, condition)
+        }
         var ttl: Duration? = Self.ttl(of: entry)
         if purpose == .restoring { ttl = ttl.map { min($0, .milliseconds(Self.maximumTTLMilliseconds)) } }
         try await store.put(entry.key.description, entry.value, ttl: ttl, condition)
@@ -212,8 +220,8 @@ struct ImportWriter: Sendable {
             json.beginObject()
             json.name("key")
             json.string(utf8: write.entry.key.bytes)
-            json.name(write.replacing == nil ? "absent" : "version")
-            if let version = write.replacing?.version { json.string(version) } else { json.boolean(true) }
+            json.name(write.replacedEntry == nil ? "absent" : "version")
+            if let version = write.replacedEntry?.version { json.string(version) } else { json.boolean(true) }
             json.endObject()
         }
         json.endArray()

@@ -8,16 +8,16 @@ import KVProtocols
 struct Importer {
     private typealias Requests = ThrowingTaskGroup<(slot: Int, outcome: ImportOutcome), any Error>
 
-    private static let maximumRequests = 32
+    private static let maximumRequestsInFlight = 32
     private static let maximumBytesInFlight = 2 << 20
 
     private let writer: ImportWriter
     private let report: ImportReport
     private var buffer = SlotBuffer()
-    private var turn = 0
+    private var flushIndex = 0
     /// The size of the request in flight for each slot. A slot has at most one request in flight, so that entries with
     /// the same key are written in order.
-    private var inFlight: [Int: Int] = [:]
+    private var bytesInFlightBySlot: [Int: Int] = [:]
 
     /// Imports all entries of the source. If the source fails, the entries before the failure are still written.
     static func run(_ source: inout some ImportSource, _ writer: ImportWriter, _ report: ImportReport) async throws {
@@ -46,11 +46,11 @@ struct Importer {
         case .failure(let message): report.fail(message)
         case .entry(let entry, let warning):
             if let warning { report.warn(ImportReport.quoted(entry.key.bytes), warning) }
-            if writer.isDryRun, case let limit = ValueLimits.standard.limit(for: entry.key.bytes),
+            if writer.isDryRun, case let limit = ValueLimits.defaults.limit(for: entry.key.bytes),
                 entry.value.count > limit
             {
                 let setting: String =
-                    limit > ValueLimits.standard.ordinary ? "max_redis_value_bytes" : "max_value_bytes"
+                    limit > ValueLimits.defaults.ordinary ? "max_redis_value_bytes" : "max_value_bytes"
                 report.warn(
                     ImportReport.quoted(entry.key.bytes),
                     "its \(entry.value.count) bytes exceed the default \(setting) of \(limit >> 20) MiB")
@@ -66,24 +66,24 @@ struct Importer {
     private mutating func flushNextSlot(_ requests: inout Requests) async throws {
         // Neighboring slots belong to one partition, which can batch their transactions. Alternate between several slot
         // ranges, so that the load is still spread over several partitions.
-        let ranges = 4
-        let slot = (turn % ranges) * (Slot.count / ranges) + turn / ranges
-        turn = (turn + 1) % Slot.count
+        let rangeCount = 4
+        let slot = (flushIndex % rangeCount) * (Slot.count / rangeCount) + flushIndex / rangeCount
+        flushIndex = (flushIndex + 1) % Slot.count
         try await send(buffer.take(slot), slot, &requests)
     }
 
     private mutating func send(_ entries: [ImportEntry], _ slot: Int, _ requests: inout Requests) async throws {
         guard !entries.isEmpty else { return }
         while mustWait(for: slot), let done = try await requests.next() {
-            inFlight[done.slot] = nil
+            bytesInFlightBySlot[done.slot] = nil
             report.add(done.outcome)
         }
-        inFlight[slot] = entries.reduce(0) { $0 + $1.size }
+        bytesInFlightBySlot[slot] = entries.reduce(0) { $0 + $1.size }
         requests.addTask { [writer] in (slot, try await writer.write(entries)) }
     }
 
     private func mustWait(for slot: Int) -> Bool {
-        inFlight[slot] != nil || inFlight.count >= Self.maximumRequests
-            || inFlight.values.reduce(0, +) >= Self.maximumBytesInFlight
+        bytesInFlightBySlot[slot] != nil || bytesInFlightBySlot.count >= Self.maximumRequestsInFlight
+            || bytesInFlightBySlot.values.reduce(0, +) >= Self.maximumBytesInFlight
     }
 }

@@ -4,17 +4,17 @@ import KVHTTP
 struct JSONStream {
     /// The size limit of one JSON value, in bytes. It is enough for the base64 form of the largest value that a cluster
     /// can accept.
-    private static let maximumValueLength = 100 << 20
+    private static let maximumValueBytes = 100 << 20
 
-    private let name: String
+    private let inputName: String
     private var input: TextInput
     private var buffer: [UInt8] = []
     private var position = 0
     private(set) var line = 1
 
-    init(_ input: TextInput, name: String) {
+    init(_ input: TextInput, inputName: String) {
         self.input = input
-        self.name = name
+        self.inputName = inputName
     }
 
     /// Returns the next character without consuming it, or `nil` at the end. Skips whitespace and byte order marks. A
@@ -32,6 +32,7 @@ struct JSONStream {
         return nil
     }
 
+    /// Consumes `character` if it is next, and returns whether it was.
     mutating func accept(_ character: Unicode.Scalar) throws -> Bool {
         guard try peek() == character else { return false }
         position += 1
@@ -39,7 +40,7 @@ struct JSONStream {
     }
 
     mutating func expect(_ character: Unicode.Scalar) throws {
-        guard try peek() != nil else { throw truncation }
+        guard try peek() != nil else { throw truncationError }
         guard try accept(character) else { throw failure("invalid JSON: expected '\(character)'") }
     }
 
@@ -55,8 +56,8 @@ struct JSONStream {
     }
 
     /// Consumes the next JSON value, and returns the result of calling `parse` on it.
-    mutating func value<Value>(_ parse: (inout JSONScanner) throws -> Value) throws -> Value {
-        guard try peek() != nil else { throw truncation }
+    mutating func parseValue<Value>(_ parse: (inout JSONScanner) throws -> Value) throws -> Value {
+        guard try peek() != nil else { throw truncationError }
         let (length, lines) = try measureValue()
         guard length > 0 else { throw failure("invalid JSON: a value is missing; check for an extra comma") }
         do {
@@ -75,9 +76,11 @@ struct JSONStream {
         }
     }
 
-    func failure(_ message: String) -> CommandFailure { CommandFailure(.error, "\(name), line \(line): \(message)") }
+    func failure(_ message: String) -> CommandFailure {
+        CommandFailure(.error, "\(inputName), line \(line): \(message)")
+    }
 
-    private var truncation: CommandFailure { failure("the input is truncated or corrupt; export it again") }
+    private var truncationError: CommandFailure { failure("the input is truncated or corrupt; export it again") }
 
     private mutating func measureValue() throws -> (length: Int, lines: Int) {
         var (length, lines, depth, isInString) = (0, 0, 0, false)
@@ -101,7 +104,7 @@ struct JSONStream {
             default: break
             }
         }
-        throw truncation
+        throw truncationError
     }
 
     private mutating func byte(at offset: Int) throws -> UInt8? {
@@ -114,7 +117,7 @@ struct JSONStream {
     private mutating func readMore() throws -> Bool {
         buffer.removeFirst(position)
         position = 0
-        guard buffer.count < Self.maximumValueLength else {
+        guard buffer.count < Self.maximumValueBytes else {
             throw failure("the entry is longer than 100 MiB; check for a missing closing bracket")
         }
         let chunk = try input.next()

@@ -3,50 +3,51 @@ import KVProtocols
 /// Buffers the entries of an import, grouped by slot. Each slot's entries are packed into a linked list of blocks
 /// within one allocation, so that memory use does not depend on the allocator's overhead or fragmentation.
 struct SlotBuffer {
+    /// The linked list of blocks that holds one slot's entries.
     private struct Chain {
-        var first = 0
-        var last = 0
-        var bytes = 0
-        var entries = 0
+        var firstBlock = 0
+        var lastBlock = 0
+        var byteCount = 0
+        var entryCount = 0
     }
 
     private typealias Header = (expiresAt: UInt64, key: UInt16, value: UInt16)
 
     static let maximumEntrySize = 32 << 10
-    private static let capacity = 28 << 20
+    private static let capacityBytes = 28 << 20
     private static let blockSize = 256
 
     private var storage: [UInt8] = []
-    private var successors: [Int] = []
-    private var free: [Int] = []
+    private var nextBlocks: [Int] = []
+    private var freeBlocks: [Int] = []
     private var chains = [Chain](repeating: Chain(), count: Slot.count)
 
-    init() { storage.reserveCapacity(Self.capacity + 2 * Self.maximumEntrySize) }
+    init() { storage.reserveCapacity(Self.capacityBytes + 2 * Self.maximumEntrySize) }
 
-    var isFull: Bool { storage.count - free.count * Self.blockSize >= Self.capacity }
+    var isFull: Bool { storage.count - freeBlocks.count * Self.blockSize >= Self.capacityBytes }
 
     /// Whether the slot has enough entries to be flushed as one transaction. A transaction is limited to 128 keys and 1
     /// MiB.
-    func isFull(_ slot: Int) -> Bool { chains[slot].entries >= 128 || chains[slot].bytes >= 128 << 10 }
+    func isFull(_ slot: Int) -> Bool { chains[slot].entryCount >= 128 || chains[slot].byteCount >= 128 << 10 }
 
     mutating func add(_ entry: ImportEntry, to slot: Int) {
         let header: Header = (entry.expiresAt, UInt16(entry.key.bytes.count), UInt16(entry.value.count))
-        var rest = (withUnsafeBytes(of: header) { Array($0) } + entry.key.bytes + entry.value)[...]
+        var remaining = (withUnsafeBytes(of: header) { Array($0) } + entry.key.bytes + entry.value)[...]
         var chain = chains[slot]
-        while !rest.isEmpty {
-            let used = chain.bytes % Self.blockSize
+        while !remaining.isEmpty {
+            let used = chain.byteCount % Self.blockSize
             if used == 0 {
-                let block = allocate()
-                if chain.bytes == 0 { chain.first = block } else { successors[chain.last] = block }
-                chain.last = block
+                let block = allocateBlock()
+                if chain.byteCount == 0 { chain.firstBlock = block } else { nextBlocks[chain.lastBlock] = block }
+                chain.lastBlock = block
             }
-            let part = rest.prefix(Self.blockSize - used)
-            let start = chain.last * Self.blockSize + used
+            let part = remaining.prefix(Self.blockSize - used)
+            let start = chain.lastBlock * Self.blockSize + used
             storage.replaceSubrange(start..<start + part.count, with: part)
-            chain.bytes += part.count
-            rest = rest.dropFirst(part.count)
+            chain.byteCount += part.count
+            remaining = remaining.dropFirst(part.count)
         }
-        chain.entries += 1
+        chain.entryCount += 1
         chains[slot] = chain
     }
 
@@ -55,28 +56,28 @@ struct SlotBuffer {
         let chain = chains[slot]
         chains[slot] = Chain()
         var bytes: [UInt8] = []
-        var block = chain.first
-        while bytes.count < chain.bytes {
+        var block = chain.firstBlock
+        while bytes.count < chain.byteCount {
             bytes += storage[(block * Self.blockSize)...].prefix(Self.blockSize)
-            free.append(block)
-            block = successors[block]
+            freeBlocks.append(block)
+            block = nextBlocks[block]
         }
         var offset = 0
-        return (0..<chain.entries).map { _ in
+        return (0..<chain.entryCount).map { _ in
             let header = bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset, as: Header.self) }
-            let key = offset + MemoryLayout<Header>.size
-            let value = key + Int(header.key)
-            offset = value + Int(header.value)
+            let keyStart = offset + MemoryLayout<Header>.size
+            let valueStart = keyStart + Int(header.key)
+            offset = valueStart + Int(header.value)
             return ImportEntry(
-                key: Key(unchecked: Array(bytes[key..<value])), value: Array(bytes[value..<offset]),
+                key: Key(unchecked: Array(bytes[keyStart..<valueStart])), value: Array(bytes[valueStart..<offset]),
                 expiresAt: header.expiresAt)
         }
     }
 
-    private mutating func allocate() -> Int {
-        if let block = free.popLast() { return block }
+    private mutating func allocateBlock() -> Int {
+        if let block = freeBlocks.popLast() { return block }
         storage += [UInt8](repeating: 0, count: Self.blockSize)
-        successors.append(0)
-        return successors.count - 1
+        nextBlocks.append(0)
+        return nextBlocks.count - 1
     }
 }

@@ -35,10 +35,10 @@ struct TextInput {
     }
 
     private mutating func convertPending() -> [UInt8] {
-        let high = encoding == .utf16BigEndian ? 0 : 1
+        let highByteOffset = encoding == .utf16BigEndian ? 0 : 1
         var units: [UInt16] = []
         for index in stride(from: 0, to: pending.count - 1, by: 2) {
-            let (upper, lower) = (pending[index + high], pending[index + 1 - high])
+            let (upper, lower) = (pending[index + highByteOffset], pending[index + 1 - highByteOffset])
             units.append(UInt16(upper) << 8 | UInt16(lower))
         }
         if let last = units.last, UTF16.isLeadSurrogate(last) { units.removeLast() }

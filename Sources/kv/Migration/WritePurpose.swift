@@ -8,7 +8,7 @@ enum WritePurpose {
     case restoring
 
     /// How long a restore waits for disk space. The space of the keys that it deletes is freed within a few flushes.
-    static let spaceTimeout = Duration.seconds(12)
+    static let freeSpaceTimeout = Duration.seconds(12)
 
     /// Turns a rejection for lack of space into a permanent failure of the restore.
     /// - Parameter effect: the start of the message, which states what could not be done.
@@ -42,16 +42,16 @@ enum WritePurpose {
         -> Response
     {
         let name: String = ImportReport.quoted(key.bytes)
-        var fullSince: ContinuousClock.Instant?
+        var diskFullSince: ContinuousClock.Instant?
         return try await retry.run {
             "\(name) could not be written: \($0). Run the same command again to resume"
         } _: {
             // Measure from the start of the attempt, because the client itself retries until its timeout.
-            let began: ContinuousClock.Instant = retry.now()
+            let attemptStartedAt: ContinuousClock.Instant = retry.now()
             do { return try await attempt() } catch let failure as CommandFailure where failure.isDiskFull {
-                let since: ContinuousClock.Instant = fullSince ?? began
-                fullSince = since
-                guard retry.now() - since >= Self.spaceTimeout else { throw failure }
+                let since: ContinuousClock.Instant = diskFullSince ?? attemptStartedAt
+                diskFullSince = since
+                guard retry.now() - since >= Self.freeSpaceTimeout else { throw failure }
                 throw Self.diskFullFailure(failure, "\(name) could not be written")
             }
         }

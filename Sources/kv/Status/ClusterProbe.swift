@@ -35,9 +35,9 @@ struct ClusterProbe: Sendable {
     private func probe(_ node: MapDocument.Node, bytes: Int) async throws -> ProbeReport.Row {
         var endpoint: Endpoint = server.sibling(
             at: node.publicURL ?? "\(server.usesTLS ? "https" : "http")://\(node.address)"
-        ).limited(to: target.clientTimeout)
+        ).limitingTimeout(to: target.clientTimeout)
         endpoint.clusterID = map.clusterID
-        let path: String = "/kv/\(key(for: node.name).percentEncoded)?timeout=\(target.timeout)"
+        let path: String = "/kv/\(key(for: node.name).percentEncoded)?timeout=\(target.timeoutMilliseconds)"
         let value: [UInt8] = Self.randomBytes(bytes)
         var row = ProbeReport.Row(node: node.name, url: endpoint.url, bytes: bytes)
         var start = ContinuousClock.now
@@ -45,10 +45,11 @@ struct ClusterProbe: Sendable {
             let response: ServerResponse = try await endpoint.request(
                 .put, path + "&ttl=\(Self.ttlSeconds)", headers: [("content-type", "application/octet-stream")],
                 body: value)
-            if case let other = response.header("kv-served-by"), other != node.name {
-                throw CommandFailure(.error, "\(endpoint.url) leads to \(other); correct the node's advertised address")
+            if case let servingNode = response.header("kv-served-by"), servingNode != node.name {
+                throw CommandFailure(
+                    .error, "\(endpoint.url) leads to \(servingNode); correct the node's advertised address")
             }
-            row.write = ProbeReport.Step(since: start)
+            row.write = ProbeReport.RequestResult(since: start)
         } catch {
             // The cluster may be configured with a lower size limit. That is not a fault, so retry with a smaller
             // value.
@@ -65,14 +66,18 @@ struct ClusterProbe: Sendable {
             let response: ServerResponse = try await endpoint.request(
                 .get, path, headers: [("accept", "application/octet-stream")])
             guard response.body == value else { throw CommandFailure(.error, "the value differs from the written one") }
-            row.read = ProbeReport.Step(since: start)
+            row.read = ProbeReport.RequestResult(since: start)
         } catch {
             let isExpectedAbsent: Bool = error.code == .notFound && row.write.error != nil
-            if isExpectedAbsent { row.read = ProbeReport.Step(since: start) } else { row.read.error = error.message }
+            if isExpectedAbsent {
+                row.read = ProbeReport.RequestResult(since: start)
+            } else {
+                row.read.error = error.message
+            }
         }
         guard row.write.error == nil else { return row }
         do throws(CommandFailure) { _ = try await endpoint.request(.delete, path) } catch {
-            row.write = ProbeReport.Step()
+            row.write = ProbeReport.RequestResult()
             row.write.error = "cannot delete the value: \(error.message)"
         }
         return row

@@ -4,7 +4,7 @@ import KVServer
 /// The results of `kv status --probe`.
 struct ProbeReport: Sendable {
     /// The result of one request, which is either a duration or an error.
-    struct Step: Encodable, Sendable {
+    struct RequestResult: Encodable, Sendable {
         var milliseconds: Double?
         var error: String?
 
@@ -22,12 +22,13 @@ struct ProbeReport: Sendable {
         }
     }
 
+    /// The results of writing and reading a value of one size through one node.
     struct Row: Encodable, Sendable {
         let node: String
         let url: String
         let bytes: Int
-        var write = Step()
-        var read = Step()
+        var write = RequestResult()
+        var read = RequestResult()
     }
 
     let rows: [Row]
@@ -53,7 +54,7 @@ struct ProbeReport: Sendable {
 
     /// Inserts the field `probes` into `health`, the server's JSON health document. The document is not decoded,
     /// because this release may not know all its fields.
-    func json(in health: [UInt8]) throws -> [UInt8] {
+    func insertProbes(into health: [UInt8]) throws -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         let fields: [UInt8] = Array(health.prefix(health.lastIndex(of: UInt8(ascii: "}")) ?? 0))

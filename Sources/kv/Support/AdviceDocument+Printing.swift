@@ -19,7 +19,7 @@ extension TargetOptions {
     /// could reach a different cluster.
     func addingURL(_ command: String) -> String {
         guard let url, !command.contains(" --url ") else { return command }
-        return "\(command) --url \(Wording.shellWord(url))"
+        return "\(command) --url \(Wording.shellQuoted(url))"
     }
 
     /// Adds `--url` to each `kv recover` command that a server's error quotes in backticks.

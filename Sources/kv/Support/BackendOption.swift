@@ -9,11 +9,11 @@ enum BackendOption {
     static func parse(_ texts: [String], plugin: String? = nil) throws -> [String: OptionValue] {
         var options: [String: OptionValue] = [:]
         for text in texts {
-            guard let sign = text.firstIndex(of: "="), sign != text.startIndex else {
+            guard let equalsIndex = text.firstIndex(of: "="), equalsIndex != text.startIndex else {
                 // Do not quote the text, because it may contain a secret.
                 throw ValidationError("an option is not of the form name=value")
             }
-            options[String(text[..<sign])] = value(String(text[text.index(after: sign)...]))
+            options[String(text[..<equalsIndex])] = parseValue(String(text[text.index(after: equalsIndex)...]))
         }
         guard let plugin else { return options }
         guard !plugin.isEmpty else { throw ValidationError("--plugin expects the path of a shared library") }
@@ -27,7 +27,7 @@ enum BackendOption {
     }
 
     /// Parses the text as a Boolean, a number or a string: the type that the value would have in JSON.
-    private static func value(_ text: String) -> OptionValue {
+    private static func parseValue(_ text: String) -> OptionValue {
         if text == "true" || text == "false" { return .boolean(text == "true") }
         if let integer = Int64(text) { return .integer(integer) }
         if let number = Double(text), number.isFinite { return .number(number) }

@@ -16,7 +16,7 @@ struct ByteSize: ExpressibleByArgument {
     var defaultValueDescription: String { String(bytes) }
 
     /// Parses comma-separated sizes.
-    static func list(_ text: String, option: String) throws -> [Int] {
+    static func parseList(_ text: String, option: String) throws -> [Int] {
         try text.split(separator: ",").map { item in
             guard let size = ByteSize(argument: String(item)) else {
                 throw ValidationError("\(option) expects comma-separated sizes such as 100,4KiB, not \"\(item)\"")

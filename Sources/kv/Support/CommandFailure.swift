@@ -33,8 +33,8 @@ struct CommandFailure: Error, Hashable {
     /// resent.
     var hadNoEffect = false
     /// The HTTP status, if a kv server rejected the request.
-    var status: Int?
-    /// The `code` field of the server's error response. Unlike `status`, it is kept when the failures of several
+    var httpStatus: Int?
+    /// The `code` field of the server's error response. Unlike `httpStatus`, it is kept when the failures of several
     /// endpoints are combined.
     var problemCode: String?
 

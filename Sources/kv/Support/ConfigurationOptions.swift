@@ -28,8 +28,10 @@ struct ConfigurationOptions: ParsableArguments {
 
     /// Reads and validates the file, or the built-in configuration if there is no file.
     /// - Throws: `ConfigurationProblems`, which lists all problems together.
-    func load(_ overrides: Overrides, warns: Bool = true) throws(ConfigurationProblems) -> ClusterConfiguration {
-        let (text, source) = try read(overrides, warns: warns)
+    func load(_ overrides: Overrides, warnsOfUnusedFile: Bool = true) throws(ConfigurationProblems)
+        -> ClusterConfiguration
+    {
+        let (text, source) = try read(overrides, warnsOfUnusedFile: warnsOfUnusedFile)
         return try ClusterConfiguration.load(
             text: text, source: source, overrides: overrides, knownBackends: BackendRegistry.standard)
     }
@@ -37,16 +39,16 @@ struct ConfigurationOptions: ParsableArguments {
     /// Returns the text of the file or of the built-in configuration, and the name by which messages refer to that
     /// source.
     func read(
-        _ overrides: Overrides, warns: Bool = true
+        _ overrides: Overrides, warnsOfUnusedFile: Bool = true
     ) throws(ConfigurationProblems) -> (text: String, source: String) {
         guard let path = path(overrides) else {
-            if warns, FileManager.default.fileExists(atPath: "cluster.json") {
+            if warnsOfUnusedFile, FileManager.default.fileExists(atPath: "cluster.json") {
                 Output.note(
                     "warning: using the built-in configuration; to use ./cluster.json, add --config cluster.json")
             }
             return (ClusterConfiguration.standardText, "(built-in configuration)")
         }
-        return (try ClusterConfiguration.text(ofFile: path), path)
+        return (try ClusterConfiguration.readText(ofFile: path), path)
     }
 }
 
@@ -68,7 +70,7 @@ struct ServerOptions: ParsableArguments {
     /// Loads the configuration. Processes started by `kv up` omit the warning about the built-in configuration, which
     /// `kv up` has already printed.
     func load(_ overrides: Overrides) throws(ConfigurationProblems) -> ClusterConfiguration {
-        try configuration.load(overrides, warns: !stopOnEndOfInput)
+        try configuration.load(overrides, warnsOfUnusedFile: !stopOnEndOfInput)
     }
 
     func overrides() -> Overrides {

@@ -12,14 +12,14 @@ enum Invocation {
 
     /// Parses the command line. If possible, only the named subcommand's parser is used, because building the tree of
     /// all commands slows down startup.
-    static func parse(_ typed: [String]) throws -> any ParsableCommand {
-        if let lock = Lock.parsePlain(typed) { return lock }
-        let arguments = try normalized(typed)
-        let named = KV.children.first { $0.spellings.contains(arguments.first ?? "") }
-        if let named, named.children.isEmpty {
+    static func parse(_ rawArguments: [String]) throws -> any ParsableCommand {
+        if let lock = Lock.parseFastPath(rawArguments) { return lock }
+        let arguments = try normalized(rawArguments)
+        let subcommand = KV.children.first { $0.nameAndAliases.contains(arguments.first ?? "") }
+        if let subcommand, subcommand.children.isEmpty {
             do {
-                let command = try named.parseAsRoot(Array(arguments.dropFirst()))
-                if type(of: command) == named { return command }
+                let command = try subcommand.parseAsRoot(Array(arguments.dropFirst()))
+                if type(of: command) == subcommand { return command }
             } catch {
                 // The full parser reports this error again, with the complete usage.
             }
@@ -30,36 +30,36 @@ enum Invocation {
     /// Moves client options such as `--url` from before the subcommand to after it.
     /// - Throws: `ValidationError` for a missing or unknown command.
     static func normalized(_ arguments: [String]) throws -> [String] {
-        var rest = arguments[...]
+        var remaining = arguments[...]
         var path: [String] = []
         var options: [String] = []
         var command: any ParsableCommand.Type = KV.self
-        while let word = rest.first, !command.children.isEmpty {
+        while let word = remaining.first, !command.children.isEmpty {
             if leadingOptions.contains(word.prefix { $0 != "=" }) {
                 let length = word.contains("=") ? 1 : 2
-                options += rest.prefix(length)
-                rest = rest.dropFirst(length)
+                options += remaining.prefix(length)
+                remaining = remaining.dropFirst(length)
                 continue
             }
             // Handle --version here, because ArgumentParser's version flag would apply to every subcommand:
             // `kv put KEY VALUE --version 1.2.3` would exit with 0 without writing anything.
-            if path.isEmpty, word == "--version" { return ["version"] + rest.dropFirst() }
+            if path.isEmpty, word == "--version" { return ["version"] + remaining.dropFirst() }
             if path.isEmpty, word == "help" {
                 // Check the command names first. For a mistyped command, the parser would show the nearest parent's
                 // help, as if the command existed.
-                if rest.count > 1 { _ = try normalized(Array(rest.dropFirst())) }
-                return Array(rest)
+                if remaining.count > 1 { _ = try normalized(Array(remaining.dropFirst())) }
+                return Array(remaining)
             }
             if word.hasPrefix("-") { break }
-            guard let child = command.children.first(where: { $0.spellings.contains(word) }) else {
-                throw unknown(word, in: command, path: path)
+            guard let child = command.children.first(where: { $0.nameAndAliases.contains(word) }) else {
+                throw unknownCommandError(word, in: command, path: path)
             }
             command = child
-            path.append(rest.removeFirst())
+            path.append(remaining.removeFirst())
         }
         // Without a command, fail. Printing the help would look like success to a service manager.
-        guard !path.isEmpty || !rest.isEmpty else { throw ValidationError("no command was specified") }
-        return path + options + rest
+        guard !path.isEmpty || !remaining.isEmpty else { throw ValidationError("no command was specified") }
+        return path + options + remaining
     }
 
     /// Returns the message, with the command's usage, for a usage error that the command found while running. The
@@ -74,16 +74,19 @@ enum Invocation {
     }
 
     private static func path(to command: any ParsableCommand.Type, from parent: any ParsableCommand.Type) -> [String]? {
-        guard parent != command else { return [parent.spelling] }
-        return parent.children.lazy.compactMap { path(to: command, from: $0) }.first.map { [parent.spelling] + $0 }
+        guard parent != command else { return [parent.commandLineName] }
+        return parent.children.lazy.compactMap { path(to: command, from: $0) }.first.map {
+            [parent.commandLineName] + $0
+        }
     }
 
-    private static func unknown(_ word: String, in command: any ParsableCommand.Type, path: [String]) -> ValidationError
+    private static func unknownCommandError(_ word: String, in command: any ParsableCommand.Type, path: [String])
+        -> ValidationError
     {
         let parent = (["kv"] + path).joined(separator: " ")
         let nearest =
             (path.isEmpty ? commandSuggestions[word] : nil)
-            ?? nearestName(to: word, among: command.children.flatMap { $0.spellings })
+            ?? nearestName(to: word, among: command.children.flatMap { $0.nameAndAliases })
         let help: String = path.isEmpty ? "kv help all" : "\(parent) --help"
         return ValidationError(
             "unknown command '\(parent) \(word)'. "
@@ -93,9 +96,9 @@ enum Invocation {
 
 extension ParsableCommand {
     /// The name on the command line. Types whose names have several words must set `commandName`.
-    static var spelling: String { configuration.commandName ?? "\(Self.self as Any.Type)".lowercased() }
+    static var commandLineName: String { configuration.commandName ?? "\(Self.self as Any.Type)".lowercased() }
 
     static var children: [any ParsableCommand.Type] { configuration.subcommands }
 
-    fileprivate static var spellings: [String] { [spelling] + configuration.aliases }
+    fileprivate static var nameAndAliases: [String] { [commandLineName] + configuration.aliases }
 }

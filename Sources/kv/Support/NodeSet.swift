@@ -8,7 +8,7 @@ struct NodeSet {
     static let maximumCount: Int = 256
     /// The TTL of an invitation to join the cluster. It is long because a pod can wait a long time for a machine or a
     /// volume.
-    private static let invitationSeconds: Int = 30 * 86_400
+    private static let invitationTTLSeconds: Int = 30 * 86_400
 
     let name: String
     let count: Int
@@ -17,10 +17,10 @@ struct NodeSet {
     /// Invites the missing nodes and drains the surplus nodes. Safe to call again after any failure.
     /// - Throws: a transient `CommandFailure` while the set must not be resized or restarted yet.
     func reconcile() async throws {
-        guard try await client.document("/health", as: HealthDocument.self).active != nil else {
-            throw waiting("no embedded controller is active")
+        guard try await client.fetchDocument("/health", as: HealthDocument.self).active != nil else {
+            throw transientFailure("no embedded controller is active")
         }
-        let nodes: [NodeDocument] = try await client.document("/nodes", as: NodesDocument.self).nodes.filter {
+        let nodes: [NodeDocument] = try await client.fetchDocument("/nodes", as: NodesDocument.self).nodes.filter {
             $0.id != 0
         }
         let members: [Int: NodeDocument] = Dictionary(
@@ -32,26 +32,27 @@ struct NodeSet {
         let surplus: [NodeDocument] = members.filter { $0.key >= count }.sorted { $0.key > $1.key }.map(\.value)
         let missing: [Int] = (0..<count).filter { members[$0] == nil }
         let remaining: [NodeDocument] = nodes.filter { number(of: $0.name) ?? 0 < count }
-        let factor: Int = try await client.document("/policy", as: PolicyDocument.self).replicas
-        if !surplus.isEmpty { try requireReplicationFactor(factor, nodes: remaining.count + missing.count) }
-        try await withdrawInvitations(sparing: Set(members.keys))
+        let replicationFactor: Int = try await client.fetchDocument("/policy", as: PolicyDocument.self).replicas
+        if !surplus.isEmpty { try requireReplicationFactor(replicationFactor, nodes: remaining.count + missing.count) }
+        try await withdrawInvitations(except: Set(members.keys))
         for node in (0..<count).compactMap({ members[$0] }) where node.removing == true {
             // Cancel the removal of a node that belongs to the set again. If the removal has just finished, the next
             // attempt invites the node.
-            guard try await sendIfKnown(.post, "/nodes/\(node.name)/undrain") else {
-                throw waiting("\(node.name) has left")
+            guard try await sendIfNodeExists(.post, "/nodes/\(node.name)/undrain") else {
+                throw transientFailure("\(node.name) has left")
             }
         }
-        let undrained: [NodeDocument] = surplus.filter { $0.removing != true || $0.drained != true }
-        if !undrained.isEmpty { try await drain(undrained, to: remaining, factor: factor) }
+        let notYetDrained: [NodeDocument] = surplus.filter { $0.removing != true || $0.drained != true }
+        if !notYetDrained.isEmpty { try await drain(notYetDrained, to: remaining, factor: replicationFactor) }
         for number in missing {
             _ = try await client.request(
-                .post, "/join?name=\(name)-\(number)&configured=true&ttl=\(Self.invitationSeconds)")
+                .post, "/join?name=\(name)-\(number)&configured=true&ttl=\(Self.invitationTTLSeconds)")
         }
         // If nodes are being added, the readiness probe of the new last node already delays a rolling restart.
         if let last = members[count - 1], missing.isEmpty { try await requireSafeToRestart(last) }
     }
 
+    /// Returns N for a node named `NAME-N`; `nil` for any other name.
     private func number(of node: String) -> Int? {
         guard let number = Int(node.dropFirst(name.count + 1)), number >= 0, node == "\(name)-\(number)" else {
             return nil
@@ -66,7 +67,7 @@ struct NodeSet {
         let unhealthy: [NodeDocument] = remaining.filter { [.failed, .down, .degraded, .draining].contains($0.state) }
         let problems: String = unhealthy.map { "; \($0.name) is \($0.state.rawValue)" }.joined()
         guard remaining.count - unhealthy.count >= factor else {
-            throw waiting(
+            throw transientFailure(
                 "cannot drain \(names) to fewer than \(counted(factor, "healthy node"))\(problems); see `kv status`")
         }
         for node in surplus where node.removing != true {
@@ -74,7 +75,7 @@ struct NodeSet {
             // the node until its pod stops.
             _ = try await client.request(.delete, "/nodes/\(node.name)?after_stop=true")
         }
-        throw waiting("draining \(names), which continues without this command\(problems); see `kv moves`")
+        throw transientFailure("draining \(names), which continues without this command\(problems); see `kv moves`")
     }
 
     private func requireReplicationFactor(_ factor: Int, nodes: Int) throws {
@@ -87,9 +88,9 @@ struct NodeSet {
 
     /// Withdraws the invitations of an earlier scale-up whose nodes have not joined. The invited numbers and the
     /// members' numbers together have no gaps, so the search ends at the first uninvited number above all members.
-    private func withdrawInvitations(sparing members: Set<Int>) async throws {
+    private func withdrawInvitations(except members: Set<Int>) async throws {
         for number in count..<Self.maximumCount where !members.contains(number) {
-            let wasInvited: Bool = try await sendIfKnown(.delete, "/nodes/\(name)-\(number)")
+            let wasInvited: Bool = try await sendIfNodeExists(.delete, "/nodes/\(name)-\(number)")
             if !wasInvited, number > members.max() ?? 0 { return }
         }
     }
@@ -98,19 +99,19 @@ struct NodeSet {
     /// the first step of a rolling restart, because Kubernetes restarts the last pod even if other pods are down.
     private func requireSafeToRestart(_ node: NodeDocument) async throws {
         guard node.state != .down, node.state != .failed else { return }
-        let degradedPartitionCount: Int = try await client.document("/partitions", as: PartitionsDocument.self)
+        let degradedPartitionCount: Int = try await client.fetchDocument("/partitions", as: PartitionsDocument.self)
             .partitions.count {
                 [.underReplicated, .leaderless].contains($0.state)
                     && ($0.members + ($0.previous ?? [])).contains(node.name)
             }
         guard degradedPartitionCount > 0 else { return }
-        throw waiting(
+        throw transientFailure(
             "\(node.name) cannot be restarted, because \(degradedPartitionCount) of its partitions lack a replica or a leader; see `kv status`"
         )
     }
 
     /// Sends a request about a node. Returns `false` if the controller does not know the node.
-    private func sendIfKnown(_ method: Transport.Method, _ target: String) async throws -> Bool {
+    private func sendIfNodeExists(_ method: Transport.Method, _ target: String) async throws -> Bool {
         do throws(CommandFailure) {
             _ = try await client.request(method, target)
             return true
@@ -120,5 +121,7 @@ struct NodeSet {
         }
     }
 
-    private func waiting(_ reason: String) -> CommandFailure { CommandFailure(.error, reason, isTransient: true) }
+    private func transientFailure(_ reason: String) -> CommandFailure {
+        CommandFailure(.error, reason, isTransient: true)
+    }
 }

@@ -12,7 +12,7 @@ enum Output {
     static func note(_ text: String) { Terminal.printDiagnostic(escaped(text)) }
 
     /// Joins sentences into one line.
-    static func clauses(_ sentences: [String]) -> String {
+    static func joinSentences(_ sentences: [String]) -> String {
         sentences.map { $0.hasSuffix(".") ? String($0.dropLast()) : $0 }.joined(separator: "; ")
     }
 

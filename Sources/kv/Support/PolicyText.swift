@@ -55,10 +55,10 @@ extension ClusterConfiguration {
                 isolatesZones: isolateZones)
         else { return [] }
         let limit: String = redundancy.copies < nodes.count ? "isolate_zones allows" : "the nodes allow"
-        let shortage: String = redundancy.copies < policy.replicas ? " (\(limit) no more)" : ""
+        let limitNote: String = redundancy.copies < policy.replicas ? " (\(limit) no more)" : ""
         return [
             "policy in this configuration: \(policy.text)",
-            "a new cluster keeps \(counted(redundancy.copies, "replica")) of each key\(shortage), and survives "
+            "a new cluster keeps \(counted(redundancy.copies, "replica")) of each key\(limitNote), and survives "
                 + redundancy.failuresText,
         ]
     }

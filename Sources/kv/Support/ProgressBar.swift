@@ -5,12 +5,12 @@ import KVServer
 final class ProgressBar {
     private static let width = 30
     /// The minimum time between updates within a stage.
-    private static let interval = Duration.milliseconds(100)
+    private static let minimumRedrawInterval = Duration.milliseconds(100)
 
-    private let isShown = Terminal.Stream.error.isTerminal
+    private let isEnabled = Terminal.Stream.error.isTerminal
     private var isDrawn = false
-    private var last: ContinuousClock.Instant?
-    private let start = ContinuousClock.now
+    private var lastDrawnAt: ContinuousClock.Instant?
+    private let startedAt = ContinuousClock.now
     private var stage = ""
 
     /// Updates the bar. Cheap enough to call for each step.
@@ -20,21 +20,21 @@ final class ProgressBar {
     }
 
     /// Updates the bar for work that has no countable unit.
-    /// - Parameter share: the completed part of the work, from 0 to 1.
-    func show(_ stage: String, share: Double) { draw(stage) { _ in "\(ProgressBar.bar(share))  \(stage)" } }
+    /// - Parameter fraction: the completed part of the work, from 0 to 1.
+    func show(_ stage: String, fraction: Double) { draw(stage) { _ in "\(ProgressBar.bar(fraction))  \(stage)" } }
 
     private func draw(_ stage: String, line: (_ elapsed: Duration) -> String) {
-        guard isShown else { return }
+        guard isEnabled else { return }
         let now = ContinuousClock.now
-        if let last, now - last < ProgressBar.interval, stage == self.stage { return }
-        last = now
+        if let lastDrawnAt, now - lastDrawnAt < ProgressBar.minimumRedrawInterval, stage == self.stage { return }
+        lastDrawnAt = now
         self.stage = stage
         isDrawn = true
-        Terminal.write(Array("\r\u{1B}[K\(line(now - start))".utf8), to: .error)
+        Terminal.write(Array("\r\u{1B}[K\(line(now - startedAt))".utf8), to: .error)
     }
 
     /// Erases the line.
-    func end() {
+    func erase() {
         guard isDrawn else { return }
         isDrawn = false
         Terminal.write(Array("\r\u{1B}[K".utf8), to: .error)
@@ -47,9 +47,9 @@ final class ProgressBar {
         return "\(stage) \(bar(min(1, Double(done) / Double(total))))  \(done) of \(total)\(rate)"
     }
 
-    private static func bar(_ share: Double) -> String {
-        let filled = Int(share * Double(width))
+    private static func bar(_ fraction: Double) -> String {
+        let filled = Int(fraction * Double(width))
         let bar = String(repeating: "#", count: filled) + String(repeating: ".", count: width - filled)
-        return "[\(bar)] \(Int(share * 100))%"
+        return "[\(bar)] \(Int(fraction * 100))%"
     }
 }

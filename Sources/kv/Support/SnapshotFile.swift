@@ -33,17 +33,17 @@ struct SnapshotInput {
     /// process runs.
     func read(_ count: Int) throws -> [UInt8] {
         let descriptor = descriptor
-        var failure: Int32 = 0
+        var errorNumber: Int32 = 0
         let bytes = [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in
             var result = 0
             repeat {
                 result = Glibc.read(descriptor, buffer.baseAddress, count)
             } while result < 0 && errno == EINTR
-            if result < 0 { failure = errno }
+            if result < 0 { errorNumber = errno }
             filled = max(0, result)
         }
-        guard failure == 0 else {
-            throw CommandFailure(.error, "cannot read \(name): \(String(cString: strerror(failure)))")
+        guard errorNumber == 0 else {
+            throw CommandFailure(.error, "cannot read \(name): \(String(cString: strerror(errorNumber)))")
         }
         return bytes
     }
@@ -53,7 +53,7 @@ struct SnapshotInput {
 struct SnapshotOutput {
     /// The file being written; `nil` for a stream.
     private let file: FileReplacement?
-    private var stream = STDOUT_FILENO
+    private var streamDescriptor = STDOUT_FILENO
     private let path: String
 
     /// Opens a file, a named pipe or character device, or standard output for `-`. A file must not exist yet, unless
@@ -67,8 +67,8 @@ struct SnapshotOutput {
         var status = stat()
         if stat(path, &status) == 0, [S_IFIFO, S_IFCHR].contains(status.st_mode & S_IFMT) {
             file = nil
-            stream = open(path, O_WRONLY | O_CLOEXEC)
-            if stream >= 0 { return }
+            streamDescriptor = open(path, O_WRONLY | O_CLOEXEC)
+            if streamDescriptor >= 0 { return }
             throw CommandFailure(.error, "cannot open \(path): \(String(cString: strerror(errno)))")
         }
         if !replacing, access(path, F_OK) == 0 {
@@ -91,7 +91,7 @@ struct SnapshotOutput {
 
     func write(_ bytes: [UInt8]) throws {
         guard let file else {
-            if Terminal.writeAll(bytes, to: stream) { return }
+            if Terminal.writeAll(bytes, to: streamDescriptor) { return }
             let name = path == "-" ? "standard output" : path
             throw CommandFailure(.error, "cannot write \(name): \(String(cString: strerror(errno)))")
         }

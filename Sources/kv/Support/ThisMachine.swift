@@ -7,12 +7,12 @@ import NIOPosix
 enum ThisMachine {
     /// Whether the host is a loopback address, the address of a network interface, or this machine's host name. Other
     /// names are not resolved, and count as other machines.
-    static func has(_ address: NetworkAddress) -> Bool {
+    static func hasAddress(_ address: NetworkAddress) -> Bool {
         if address.isLoopback || address.host.lowercased() == hostName { return true }
-        guard let wanted = try? SocketAddress(ipAddress: address.host, port: 0).ipAddress,
+        guard let ipAddress = try? SocketAddress(ipAddress: address.host, port: 0).ipAddress,
             let devices = try? System.enumerateDevices()
         else { return false }
-        return devices.contains { $0.address?.ipAddress == wanted }
+        return devices.contains { $0.address?.ipAddress == ipAddress }
     }
 
     /// Checks that the address is available by binding it and closing the socket.

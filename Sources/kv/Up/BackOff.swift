@@ -5,12 +5,12 @@ struct BackOff {
     /// The uptime after which a process is considered healthy, which resets the delay.
     static let healthyUptime = Duration.seconds(30)
 
-    private var next = BackOff.minimumDelay
+    private var nextDelay = BackOff.minimumDelay
 
     /// - Parameter uptime: how long the process ran.
     mutating func delay(afterRunning uptime: Duration) -> Duration {
-        if uptime >= BackOff.healthyUptime { next = BackOff.minimumDelay }
-        defer { next = min(next * 2, BackOff.maximumDelay) }
-        return next
+        if uptime >= BackOff.healthyUptime { nextDelay = BackOff.minimumDelay }
+        defer { nextDelay = min(nextDelay * 2, BackOff.maximumDelay) }
+        return nextDelay
     }
 }

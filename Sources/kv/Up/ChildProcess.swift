@@ -27,9 +27,9 @@ final class ChildProcess: Sendable {
     private struct State {
         /// The PID; `nil` once the process has been reaped, because the PID may then be reused.
         var process: pid_t?
-        var input: Int32
+        var inputDescriptor: Int32
         var termination: Termination?
-        var waiting: [CheckedContinuation<Termination, Never>] = []
+        var waiters: [CheckedContinuation<Termination, Never>] = []
     }
 
     let processID: pid_t
@@ -43,15 +43,15 @@ final class ChildProcess: Sendable {
         executable: String, arguments: [String], environment: [String: String] = ProcessInfo.processInfo.environment,
         onLine: @escaping @Sendable (Substring) -> Void
     ) throws(CommandFailure) {
-        let started: SpawnedProcess
+        let spawned: SpawnedProcess
         do {
-            started = try SpawnedProcess(executable, arguments, environment: environment)
+            spawned = try SpawnedProcess(executable, arguments, environment: environment)
         } catch {
             throw CommandFailure(.error, error.message)
         }
-        let output = started.output
-        processID = started.id
-        state = Mutex(State(process: started.id, input: started.input))
+        let output = spawned.output
+        processID = spawned.id
+        state = Mutex(State(process: spawned.id, inputDescriptor: spawned.input))
         do {
             try WorkerThread.detach("kv-child") { [self] in
                 ChildProcess.readLines(output, onLine)
@@ -72,7 +72,7 @@ final class ChildProcess: Sendable {
         get async {
             await withCheckedContinuation { continuation in
                 let termination = state.locked { state in
-                    if state.termination == nil { state.waiting.append(continuation) }
+                    if state.termination == nil { state.waiters.append(continuation) }
                     return state.termination
                 }
                 if let termination { continuation.resume(returning: termination) }
@@ -81,13 +81,13 @@ final class ChildProcess: Sendable {
     }
 
     /// How the process exited; `nil` until it has exited and all its output was delivered.
-    var knownTermination: Termination? { state.locked { $0.termination } }
+    var terminationIfExited: Termination? { state.locked { $0.termination } }
 
     /// Requests a clean shutdown. Safe to call repeatedly, or after the process has exited.
     func stop() {
         state.locked { state in
-            if state.input >= 0 { close(state.input) }
-            state.input = -1
+            if state.inputDescriptor >= 0 { close(state.inputDescriptor) }
+            state.inputDescriptor = -1
             if let process = state.process { _ = kill(process, SIGTERM) }
         }
     }
@@ -108,19 +108,19 @@ final class ChildProcess: Sendable {
     private func reap() {
         var information = siginfo_t()
         while waitid(P_PID, id_t(processID), &information, WEXITED | WNOWAIT) != 0, errno == EINTR {}
-        let (termination, waiting) = state.locked { state in
+        let (termination, waiters) = state.locked { state in
             var status: Int32 = 0
             _ = waitpid(processID, &status, 0)
             let signal = status & 0x7F
             let termination = signal == 0 ? Termination.status(status >> 8 & 0xFF) : .signal(signal)
             state.process = nil
-            if state.input >= 0 { close(state.input) }
-            state.input = -1
+            if state.inputDescriptor >= 0 { close(state.inputDescriptor) }
+            state.inputDescriptor = -1
             state.termination = termination
-            defer { state.waiting = [] }
-            return (termination, state.waiting)
+            defer { state.waiters = [] }
+            return (termination, state.waiters)
         }
-        for continuation in waiting { continuation.resume(returning: termination) }
+        for continuation in waiters { continuation.resume(returning: termination) }
     }
 }
 

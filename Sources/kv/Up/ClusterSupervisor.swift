@@ -5,38 +5,39 @@ import ServiceLifecycle
 /// Runs the processes of a cluster. It starts the controller and then the nodes, restarts processes that die, and stops
 /// the nodes before the controller.
 final class ClusterSupervisor: Service {
-    typealias Member = ProcessSupervisor.Member
+    typealias ProcessSpec = ProcessSupervisor.ProcessSpec
 
     let cluster: ClusterConfiguration
     /// The separate controller; `nil` if the controller is embedded.
-    let controller: Member?
-    let nodes: [Member]
+    let controller: ProcessSpec?
+    let nodes: [ProcessSpec]
     private let executable: String
-    private let restarts: Bool
+    private let restartsOnFailure: Bool
     private let watcher: ClusterWatcher
     private let processes = ProcessTable()
-    private let longestNameLength: Int
+    private let maximumNameLength: Int
 
     /// - Parameters:
     ///   - configurationPath: passed to every process; `nil` for the built-in configuration.
-    ///   - restarts: whether a process that dies is restarted.
+    ///   - restartsOnFailure: whether a process that dies is restarted.
     /// - Throws: `SecurityError` when the controller's certificate can't be used.
-    init(cluster: ClusterConfiguration, configurationPath: String?, executable: String, restarts: Bool) throws {
+    init(cluster: ClusterConfiguration, configurationPath: String?, executable: String, restartsOnFailure: Bool) throws
+    {
         self.cluster = cluster
         self.executable = executable
-        self.restarts = restarts
-        let common = ["--stop-on-end-of-input"] + (configurationPath.map { ["--config", $0] } ?? [])
+        self.restartsOnFailure = restartsOnFailure
+        let commonArguments = ["--stop-on-end-of-input"] + (configurationPath.map { ["--config", $0] } ?? [])
         controller = cluster.controller.map {
-            Member(
-                name: "controller", arguments: ["controller"] + common,
+            ProcessSpec(
+                name: "controller", arguments: ["controller"] + commonArguments,
                 logPath: ClusterSupervisor.siblingPath($0.backend.path, ".log"))
         }
         nodes = cluster.nodes.map {
-            Member(
-                name: $0.name, arguments: ["node", "--name", $0.name] + common,
+            ProcessSpec(
+                name: $0.name, arguments: ["node", "--name", $0.name] + commonArguments,
                 logPath: ClusterSupervisor.siblingPath($0.backend.path, ".log"))
         }
-        longestNameLength = nodes.map(\.name.count).reduce(controller?.name.count ?? 0, max)
+        maximumNameLength = nodes.map(\.name.count).reduce(controller?.name.count ?? 0, max)
         watcher = try ClusterWatcher(cluster: cluster, processes: processes)
     }
 
@@ -53,13 +54,13 @@ final class ClusterSupervisor: Service {
         try await cancelWhenGracefulShutdown { [self] in
             guard let controller else { return try await runNodes() }
             // The stream signals that all nodes have exited, by ending. Only then is the controller stopped.
-            let (nodesGone, gate) = AsyncStream<Never>.makeStream()
+            let (nodesExited, nodesExitedContinuation) = AsyncStream<Never>.makeStream()
             try await withThrowingTaskGroup(of: Void.self) { group in
                 group.addTask { [self] in
-                    try await supervise(controller) { for await _ in nodesGone {} }
+                    try await supervise(controller) { for await _ in nodesExited {} }
                 }
                 group.addTask { [self] in
-                    defer { gate.finish() }
+                    defer { nodesExitedContinuation.finish() }
                     guard await watcher.waitForController() else { return }
                     try await runNodes()
                 }
@@ -77,21 +78,22 @@ final class ClusterSupervisor: Service {
     }
 
     /// Keeps one process running until cancelled.
-    /// - Parameter mayStop: awaited after cancellation, before the process is stopped.
-    private func supervise(_ member: Member, mayStop: @escaping @Sendable () async -> Void) async throws {
+    /// - Parameter waitBeforeStopping: awaited after cancellation, before the process is stopped.
+    private func supervise(_ spec: ProcessSpec, waitBeforeStopping: @escaping @Sendable () async -> Void) async throws {
         let processSupervisor = ProcessSupervisor(
-            member: member, executable: executable, restarts: restarts, wasHealthy: { [watcher] in watcher.wasHealthy },
-            show: { [self] in show(member.name, $0) },
-            note: { [self] id in
-                processes.note(id, for: member.name)
-                if let id, watcher.wasHealthy { show(member.name, "restarted as process \(id)") }
+            spec: spec, executable: executable, restartsOnFailure: restartsOnFailure,
+            wasHealthy: { [watcher] in watcher.wasHealthy },
+            printLine: { [self] in printLine(spec.name, $0) },
+            onProcessIDChange: { [self] id in
+                processes.setProcessID(id, for: spec.name)
+                if let id, watcher.wasHealthy { printLine(spec.name, "restarted as process \(id)") }
             })
-        try await processSupervisor.run(mayStop: mayStop)
+        try await processSupervisor.run(waitBeforeStopping: waitBeforeStopping)
     }
 
     /// Prints a message about a process, or a line of its output, to the terminal.
-    private func show(_ name: String, _ line: String) {
-        let padding = String(repeating: " ", count: longestNameLength - name.count)
+    private func printLine(_ name: String, _ line: String) {
+        let padding = String(repeating: " ", count: maximumNameLength - name.count)
         Output.note("\(name)\(padding) | \(Terminal.printable(line))")
     }
 }

@@ -7,8 +7,8 @@ import Synchronization
 /// Reports the cluster's state on the terminal: a summary when the cluster first becomes healthy, and every event after
 /// that.
 final class ClusterWatcher: Sendable {
-    private static let interval = Duration.seconds(1)
-    private static let startInterval = Duration.milliseconds(100)
+    private static let pollInterval = Duration.seconds(1)
+    private static let startupPollInterval = Duration.milliseconds(100)
     /// The time after startup during which an unhealthy status is not reported, because the nodes need time to
     /// register.
     private static let startupGracePeriod = Duration.seconds(5)
@@ -16,7 +16,7 @@ final class ClusterWatcher: Sendable {
     private let cluster: ClusterConfiguration
     private let processes: ProcessTable
     private let servers: [Endpoint]
-    private let healthy = Atomic<Bool>(false)
+    private let hasBeenHealthy = Atomic<Bool>(false)
 
     /// - Throws: `SecurityError` if the cluster's certificates cannot be used.
     init(cluster: ClusterConfiguration, processes: ProcessTable) throws {
@@ -24,43 +24,43 @@ final class ClusterWatcher: Sendable {
         self.processes = processes
         let name = cluster.controller == nil ? cluster.nodes[0].name : "controller"
         let security = try ServerSecurity(directory: cluster.securityDirectory, name: name)
-        let transport = ClientSecurity.member(of: security)
+        let transport = ClientSecurity.transport(forMemberOf: security)
         servers = cluster.controlAddresses.map {
             Endpoint(url: "\(security.scheme)://\($0)", timeout: .seconds(2), transport: .success(transport))
         }
     }
 
     /// Whether the cluster has ever been healthy.
-    var wasHealthy: Bool { healthy.load(ordering: .relaxed) }
+    var wasHealthy: Bool { hasBeenHealthy.load(ordering: .relaxed) }
 
     /// Waits until the controller responds. Returns `false` if the task is cancelled first.
     func waitForController() async -> Bool {
         while !Task.isCancelled {
             if await fetch("/livez", as: Empty.self) != nil { return true }
-            do { try await Task.sleep(for: ClusterWatcher.startInterval) } catch { return false }
+            do { try await Task.sleep(for: ClusterWatcher.startupPollInterval) } catch { return false }
         }
         return false
     }
 
     /// Polls the cluster and prints its events and health changes until cancelled.
     func watch() async {
-        var lastEvent: UInt64?
-        var verdict: HealthDocument.Verdict?
-        let quietUntil = ContinuousClock.now + ClusterWatcher.startupGracePeriod
+        var lastEventID: UInt64?
+        var reportedVerdict: HealthDocument.Verdict?
+        let gracePeriodEndsAt = ContinuousClock.now + ClusterWatcher.startupGracePeriod
         Output.note("waiting for the nodes to start")
         while !Task.isCancelled {
-            if let events = await fetch(eventsPath(after: lastEvent), as: EventsDocument.self)?.events {
+            if let events = await fetch(eventsPath(after: lastEventID), as: EventsDocument.self)?.events {
                 for event in events { printEvent(event) }
-                lastEvent = events.last?.id ?? lastEvent ?? 0
+                lastEventID = events.last?.id ?? lastEventID ?? 0
             }
-            if let health = await fetch("/health", as: HealthDocument.self), health.verdict != verdict,
-                wasHealthy || health.verdict == .ok || ContinuousClock.now >= quietUntil
+            if let health = await fetch("/health", as: HealthDocument.self), health.verdict != reportedVerdict,
+                wasHealthy || health.verdict == .ok || ContinuousClock.now >= gracePeriodEndsAt
             {
-                verdict = health.verdict
+                reportedVerdict = health.verdict
                 report(health)
             }
-            let interval = wasHealthy ? ClusterWatcher.interval : ClusterWatcher.startInterval
-            do { try await Task.sleep(for: interval) } catch { return }
+            let pollInterval = wasHealthy ? ClusterWatcher.pollInterval : ClusterWatcher.startupPollInterval
+            do { try await Task.sleep(for: pollInterval) } catch { return }
         }
     }
 
@@ -74,15 +74,16 @@ final class ClusterWatcher: Sendable {
                 !hasExited(health.reasonNodes?.dropFirst($0).first ?? nil)
             }
             .map { health.reasons[$0] }
-            let reasons = unreportedReasons.isEmpty ? "" : ": " + Output.clauses(unreportedReasons)
+            let reasons = unreportedReasons.isEmpty ? "" : ": " + Output.joinSentences(unreportedReasons)
             return Output.note("cluster is \(health.verdict)\(Terminal.printable(reasons))")
         }
         Output.note("cluster is healthy: \(health.nodes.up) of \(health.nodes.total) nodes are up")
-        guard !healthy.exchange(true, ordering: .relaxed) else { return }
+        guard !hasBeenHealthy.exchange(true, ordering: .relaxed) else { return }
         health.policyLines.forEach(Output.note)
         Output.note("open \(cluster.consoleURLs[0]) in a browser; Ctrl-C stops the cluster")
-        let separate: [(String, String)] = cluster.controller == nil ? [] : [("controller", cluster.consoleURLs[0])]
-        for (name, url) in separate + cluster.nodes.map({ ($0.name, $0.publicURL) }) {
+        let controllerEntries: [(String, String)] =
+            cluster.controller == nil ? [] : [("controller", cluster.consoleURLs[0])]
+        for (name, url) in controllerEntries + cluster.nodes.map({ ($0.name, $0.publicURL) }) {
             Output.note("  \(name): \(url)" + (processes[name].map { ", process \($0)" } ?? ""))
         }
         if cluster.consoleURLs.count > 1 {
@@ -99,14 +100,14 @@ final class ClusterWatcher: Sendable {
 
     private func printEvent(_ event: ClusterEvent) {
         if event.kind == .failureDetected, hasExited(event.node) { return }
-        let mark = event.severity == "info" ? "" : "\(event.severity): "
-        Output.note("cluster: \(mark)\(Terminal.printable(event.message))")
+        let severityPrefix = event.severity == "info" ? "" : "\(event.severity): "
+        Output.note("cluster: \(severityPrefix)\(Terminal.printable(event.message))")
     }
 
     /// Fetches the document at `path`; `nil` if the controller cannot provide it right now.
     private func fetch<Document: Decodable>(_ path: String, as type: Document.Type) async -> Document? {
         for server in servers {
-            do { return try await server.document(path, as: type) } catch { continue }
+            do { return try await server.fetchDocument(path, as: type) } catch { continue }
         }
         return nil
     }

@@ -6,7 +6,7 @@ import KVServer
 ///
 /// Used by one thread at a time.
 final class LogFile {
-    static let maximumLength = 16 << 20
+    static let maximumFileBytes = 16 << 20
 
     let path: String
     private var descriptor: Int32 = -1
@@ -28,7 +28,7 @@ final class LogFile {
     /// Appends a line. On a full disk the line is dropped, because logs are less important than data.
     func append(_ line: some StringProtocol) {
         let bytes = Array(line.utf8) + [UInt8(ascii: "\n")]
-        if length + bytes.count > LogFile.maximumLength { rotate() }
+        if length + bytes.count > LogFile.maximumFileBytes { rotate() }
         if descriptor < 0 { _ = open() }
         guard descriptor >= 0, Terminal.writeAll(bytes, to: descriptor) else { return }
         length += bytes.count

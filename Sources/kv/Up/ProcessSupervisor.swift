@@ -10,48 +10,48 @@ struct ProcessSupervisor: Sendable {
     static let stopTimeout = Duration.seconds(20)
 
     /// The description of a process to run: its display name, its arguments and its log file.
-    struct Member: Hashable {
+    struct ProcessSpec: Hashable {
         var name: String
         var arguments: [String]
         var logPath: String
     }
 
-    let member: Member
+    let spec: ProcessSpec
     let executable: String
     /// Whether the process is restarted after a failure.
-    let restarts: Bool
+    let restartsOnFailure: Bool
     /// Returns whether the cluster has ever been healthy. Before the cluster is first healthy, a process that cannot
     /// run fails the whole command, because the configuration is most likely wrong.
     let wasHealthy: @Sendable () -> Bool
     /// Prints a message about the process, or a line of its output, to the terminal.
-    let show: @Sendable (String) -> Void
+    let printLine: @Sendable (String) -> Void
     /// Called with the ID of each new process, and with `nil` when the process has exited.
-    var note: @Sendable (pid_t?) -> Void = { _ in }
+    var onProcessIDChange: @Sendable (pid_t?) -> Void = { _ in }
 
     /// Keeps the process running until cancelled, and then returns once it has stopped.
-    /// - Parameter mayStop: awaited after cancellation, before the process is stopped.
+    /// - Parameter waitBeforeStopping: awaited after cancellation, before the process is stopped.
     /// - Throws: `CommandFailure` if the log cannot be written, or if the process fails before the cluster has been
     ///   healthy.
-    func run(mayStop: @escaping @Sendable () async -> Void) async throws(CommandFailure) {
-        let log = Mutex(try LogFile(path: member.logPath))
+    func run(waitBeforeStopping: @escaping @Sendable () async -> Void) async throws(CommandFailure) {
+        let log = Mutex(try LogFile(path: spec.logPath))
         var backOff = BackOff()
         while !Task.isCancelled {
-            let begun = ContinuousClock.now
+            let startedAt = ContinuousClock.now
             let failureReason: String
             do throws(CommandFailure) {
-                let child = try ChildProcess(executable: executable, arguments: member.arguments) { [self] line in
+                let child = try ChildProcess(executable: executable, arguments: spec.arguments) { [self] line in
                     log.locked { $0.append(line) }
                     if let level = LogLine.level(of: line), level < .warning { return }
                     // Skip the controller's events, because `ClusterWatcher` prints them.
                     if wasHealthy(), line.contains("kv.event") { return }
-                    show(String(line))
+                    printLine(String(line))
                 }
-                note(child.processID)
-                let termination = await wait(for: child, mayStop)
-                note(nil)
-                if Task.isCancelled { return showStop(termination) }
+                onProcessIDChange(child.processID)
+                let termination = await wait(for: child, waitBeforeStopping)
+                onProcessIDChange(nil)
+                if Task.isCancelled { return reportUncleanStop(termination) }
                 guard wasHealthy() else {
-                    throw CommandFailure(.error, "\(member.name) could not start: it \(termination)")
+                    throw CommandFailure(.error, "\(spec.name) could not start: it \(termination)")
                 }
                 failureReason = "\(termination)"
             } catch {
@@ -60,35 +60,35 @@ struct ProcessSupervisor: Sendable {
                 guard wasHealthy() else { throw error }
                 failureReason = error.message
             }
-            guard restarts else { return show("\(failureReason); not restarting (--no-restart)") }
-            let delay = backOff.delay(afterRunning: ContinuousClock.now - begun)
-            show("\(failureReason); restarting in \(delay.milliseconds) ms")
+            guard restartsOnFailure else { return printLine("\(failureReason); not restarting (--no-restart)") }
+            let delay = backOff.delay(afterRunning: ContinuousClock.now - startedAt)
+            printLine("\(failureReason); restarting in \(delay.milliseconds) ms")
             do { try await Task.sleep(for: delay) } catch { return }
         }
     }
 
-    private func showStop(_ termination: ChildProcess.Termination) {
+    private func reportUncleanStop(_ termination: ChildProcess.Termination) {
         // A process that is still starting has nothing to shut down, so the signal simply terminates it.
         guard termination != .status(0), termination != .signal(SIGTERM) else { return }
-        show("did not stop cleanly: it \(termination)")
+        printLine("did not stop cleanly: it \(termination)")
     }
 
     private func wait(
-        for child: ChildProcess, _ mayStop: @escaping @Sendable () async -> Void
+        for child: ChildProcess, _ waitBeforeStopping: @escaping @Sendable () async -> Void
     ) async -> ChildProcess.Termination {
-        let killing = Mutex<Task<Void, Never>?>(nil)
+        let stopTask = Mutex<Task<Void, Never>?>(nil)
         let termination = await withTaskCancellationHandler {
             await child.termination
         } onCancel: {
             let task = Task {
-                await mayStop()
+                await waitBeforeStopping()
                 child.stop()
                 do { try await Task.sleep(for: ProcessSupervisor.stopTimeout) } catch { return }
                 child.forceKill()
             }
-            killing.locked { $0 = task }
+            stopTask.locked { $0 = task }
         }
-        killing.locked { $0?.cancel() }
+        stopTask.locked { $0?.cancel() }
         return termination
     }
 }

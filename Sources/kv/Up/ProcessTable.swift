@@ -10,5 +10,5 @@ final class ProcessTable: Sendable {
 
     /// Records the process ID for a name.
     /// - Parameter id: `nil` when the process has exited.
-    func note(_ id: pid_t?, for name: String) { ids.locked { $0[name] = id } }
+    func setProcessID(_ id: pid_t?, for name: String) { ids.locked { $0[name] = id } }
 }

@@ -5,8 +5,9 @@ enum RedisHints {
     /// Returns the listeners of each database, in the order of the configuration file.
     static func databases(of cluster: ClusterConfiguration) -> [(name: String, listeners: [RedisConfiguration])] {
         let listeners = cluster.nodes.flatMap(\.redis)
-        var unlisted = Dictionary(grouping: listeners, by: \.database)
-        return listeners.compactMap { first in unlisted.removeValue(forKey: first.database).map { (first.database, $0) }
+        var remainingByDatabase = Dictionary(grouping: listeners, by: \.database)
+        return listeners.compactMap { first in
+            remainingByDatabase.removeValue(forKey: first.database).map { (first.database, $0) }
         }
     }
 
@@ -17,8 +18,8 @@ enum RedisHints {
             var command = "redis-cli -h \(addresses[0].host) -p \(addresses[0].port)"
             if let directory = cluster.securityDirectory {
                 // Other users of the machine can see arguments, so the token goes into the environment.
-                let (token, authority) = (shellWord(directory + "/admin.token"), shellWord(directory + "/ca.crt"))
-                command = "REDISCLI_AUTH=$(cat \(token)) \(command) --tls --cacert \(authority)"
+                let (token, caCertificate) = (shellWord(directory + "/admin.token"), shellWord(directory + "/ca.crt"))
+                command = "REDISCLI_AUTH=$(cat \(token)) \(command) --tls --cacert \(caCertificate)"
             }
             return [
                 "Redis database '\(name)' is at \(addresses.map(\.description).joined(separator: ", "))",

@@ -5,7 +5,7 @@ import Synchronization
 
 /// The output of the node that `kv backend verify` runs, across its restarts. Thread-safe.
 final class NodeLog: Sendable {
-    private static let keptLines = 10
+    private static let maximumLineCount = 10
     private static let maximumLineLength = 600
 
     private let state = Mutex<(lines: [String], corruption: String?)>(([], nil))
@@ -13,15 +13,15 @@ final class NodeLog: Sendable {
     var lastLines: [String] { state.locked { $0.lines } }
 
     /// The first line that reported corruption or a quarantine. `/health` shows such problems only while they persist.
-    var corruption: String? { state.locked { $0.corruption } }
+    var firstCorruptionLine: String? { state.locked { $0.corruption } }
 
     func append(_ line: Substring) {
         guard !line.isEmpty else { return }
-        let shown = Terminal.printable(String(line.prefix(NodeLog.maximumLineLength)))
+        let printableLine = Terminal.printable(String(line.prefix(NodeLog.maximumLineLength)))
         let isCorruption = NodeLog.reportsCorruption(line)
         state.locked { state in
-            state.lines = Array(state.lines.suffix(NodeLog.keptLines - 1)) + [shown]
-            if isCorruption, state.corruption == nil { state.corruption = shown }
+            state.lines = Array(state.lines.suffix(NodeLog.maximumLineCount - 1)) + [printableLine]
+            if isCorruption, state.corruption == nil { state.corruption = printableLine }
         }
     }
 

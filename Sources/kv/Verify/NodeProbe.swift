@@ -5,10 +5,10 @@ import KVDocuments
 /// Reads over HTTP the state of the node that `kv backend verify` runs. The waiting methods have no timeout, so the
 /// caller must enforce a deadline.
 struct NodeProbe: Sendable {
-    static let interval = Duration.milliseconds(20)
+    static let pollInterval = Duration.milliseconds(20)
 
     /// The reason codes of `/health` that indicate a real fault, and that a slow machine cannot cause.
-    private static let faults: Set = [
+    private static let faultCodes: Set = [
         "backend_corrupt", "records_corrupt", "replica_quarantined", "replicas_checking", "replicas_rebuilding",
         "scrub_unreadable", "storage_failed",
     ]
@@ -26,7 +26,7 @@ struct NodeProbe: Sendable {
             } catch  where error.isTransient {
                 // The node is not listening yet.
             }
-            try await Task.sleep(for: NodeProbe.interval)
+            try await Task.sleep(for: NodeProbe.pollInterval)
         }
     }
 
@@ -38,7 +38,7 @@ struct NodeProbe: Sendable {
             let gauge = metrics.split(separator: "\n").first { $0.hasPrefix("kv_overlay_bytes") }
             guard let gauge else { throw CommandFailure(.error, "the node's metrics lack kv_overlay_bytes") }
             if gauge.hasSuffix(" 0") { return }
-            try await Task.sleep(for: NodeProbe.interval)
+            try await Task.sleep(for: NodeProbe.pollInterval)
         }
     }
 
@@ -48,7 +48,7 @@ struct NodeProbe: Sendable {
     func checkHealth() async throws(CommandFailure) -> NodeHealthDocument {
         // A node that is not ready sends the same document with status 503.
         let health = try endpoint.decode(NodeHealthDocument.self, from: try await endpoint.send(.get, "/health"))
-        for (code, reason) in zip(health.reasonCodes ?? [], health.reasons) where NodeProbe.faults.contains(code) {
+        for (code, reason) in zip(health.reasonCodes ?? [], health.reasons) where NodeProbe.faultCodes.contains(code) {
             throw CommandFailure(.error, "the node reports \(code): \(reason)")
         }
         return health

@@ -23,41 +23,41 @@ struct NodeWorkload: Sendable {
 
     /// Checks the store against the content that is expected after the given round: reads every key that was ever
     /// written, and then lists all keys.
-    func check(afterRound last: Int) async throws {
-        let latest = Dictionary((0...last).flatMap(changes(in:)).map { ($0.key, $0.value) }) { _, later in later }
+    func check(afterRound lastRound: Int) async throws {
+        let latest = Dictionary((0...lastRound).flatMap(changes(in:)).map { ($0.key, $0.value) }) { _, later in later }
         let expected = latest.sorted { $0.key < $1.key }
         for ((key, value), result) in zip(expected, try await store.batch(expected.map { .get($0.key) })) {
             if let error = result.error { throw CommandFailure(.error, "cannot read \(key): \(error)") }
             try NodeWorkload.compare(result.entry?.value, with: value, "a read of \(key)")
         }
-        var unlisted = latest.compactMapValues { $0 }
+        var notYetListed = latest.compactMapValues { $0 }
         for try await entry in store.entries() {
-            let value = unlisted.removeValue(forKey: entry.key)
+            let value = notYetListed.removeValue(forKey: entry.key)
             try NodeWorkload.compare(entry.value, with: value, "the listing of \(entry.key)")
         }
-        guard let missing = unlisted.keys.min() else { return }
-        throw CommandFailure(.error, "the listing lacks \(counted(unlisted.count, "key")), such as \(missing)")
+        guard let missing = notYetListed.keys.min() else { return }
+        throw CommandFailure(.error, "the listing lacks \(counted(notYetListed.count, "key")), such as \(missing)")
     }
 
     /// The changes of a round, which adds keys, and overwrites, deletes or recreates some earlier keys. A `nil` value
     /// is a delete.
     private func changes(in round: Int) -> [(key: String, value: [UInt8]?)] {
-        let old = round * NodeWorkload.keysPerRound
+        let earlierKeyCount = round * NodeWorkload.keysPerRound
         var changes: [(key: String, value: [UInt8]?)] = []
-        for index in 0..<old + NodeWorkload.keysPerRound {
+        for index in 0..<earlierKeyCount + NodeWorkload.keysPerRound {
             let key = "keys/\(index % 7)/\(index)"
-            if index >= old || (index + round) % 4 == 0 {
-                changes.append((key, bytes(index * (round + 1) * 37 % 1500, salt: index << 8 | round)))
+            if index >= earlierKeyCount || (index + round) % 4 == 0 {
+                changes.append((key, randomBytes(index * (round + 1) * 37 % 1500, salt: index << 8 | round)))
             } else if (index + round) % 5 == 0 {
                 changes.append((key, nil))
             }
         }
-        if round == 0 { changes.append((NodeWorkload.largeKey, bytes(NodeWorkload.largeBytes, salt: 255))) }
+        if round == 0 { changes.append((NodeWorkload.largeKey, randomBytes(NodeWorkload.largeBytes, salt: 255))) }
         return changes
     }
 
     /// Generates pseudorandom bytes, so that a backend that compresses still has to store a large value.
-    private func bytes(_ count: Int, salt: Int) -> [UInt8] {
+    private func randomBytes(_ count: Int, salt: Int) -> [UInt8] {
         var state = seed &+ UInt64(salt)
         var bytes: [UInt8] = []
         while bytes.count < count {

@@ -33,13 +33,13 @@ struct EventCommand: Sendable {
 
     /// Runs the command, and returns its wait status.
     private func runBlocking(_ variables: [String: String], input: [UInt8]) throws -> Int32 {
-        var ends: [Int32] = [-1, -1]
-        guard pipe(&ends) == 0 else { throw Self.failure(errno) }
-        let started = Result { try spawn(variables, input: ends[0]) }
-        close(ends[0])
-        Self.writeInput(input, to: ends[1])
-        close(ends[1])
-        let process = try started.get()
+        var pipeEnds: [Int32] = [-1, -1]
+        guard pipe(&pipeEnds) == 0 else { throw Self.failure(errno) }
+        let spawnResult = Result { try spawn(variables, input: pipeEnds[0]) }
+        close(pipeEnds[0])
+        Self.writeInput(input, to: pipeEnds[1])
+        close(pipeEnds[1])
+        let process = try spawnResult.get()
         var status: Int32 = 0
         guard Posix.retrying({ Int(waitpid(process, &status, 0)) }) >= 0 else { throw Self.failure(errno) }
         return status
@@ -47,13 +47,13 @@ struct EventCommand: Sendable {
 
     /// Writes the command's input. The command need not read it, so a broken pipe is not an error.
     private static func writeInput(_ input: [UInt8], to descriptor: Int32) {
-        var signals = brokenPipe
+        var signals = sigpipeSet
         pthread_sigmask(SIG_BLOCK, &signals, nil)
-        var rest = input[...]
-        while !rest.isEmpty {
-            let count = Posix.retrying { rest.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) } }
+        var remaining = input[...]
+        while !remaining.isEmpty {
+            let count = Posix.retrying { remaining.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) } }
             guard count > 0 else { return }
-            rest = rest.dropFirst(count)
+            remaining = remaining.dropFirst(count)
         }
     }
 
@@ -70,11 +70,13 @@ struct EventCommand: Sendable {
         posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO)
         // Close inherited descriptors, because a daemon that the command starts would otherwise keep the watch's
         // connection open.
-        let open = try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").compactMap { Int32($0) }
-        for descriptor in open where descriptor > STDERR_FILENO {
+        let openDescriptors = try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").compactMap {
+            Int32($0)
+        }
+        for descriptor in openDescriptors where descriptor > STDERR_FILENO {
             posix_spawn_file_actions_addclose(&actions, descriptor)
         }
-        var signals = Self.brokenPipe
+        var signals = Self.sigpipeSet
         posix_spawnattr_setsigdefault(&attributes, &signals)
         sigemptyset(&signals)
         posix_spawnattr_setsigmask(&attributes, &signals)
@@ -90,7 +92,7 @@ struct EventCommand: Sendable {
         return process
     }
 
-    private static var brokenPipe: sigset_t {
+    private static var sigpipeSet: sigset_t {
         var signals = sigset_t()
         sigemptyset(&signals)
         sigaddset(&signals, SIGPIPE)

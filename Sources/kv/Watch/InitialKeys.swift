@@ -14,7 +14,7 @@ struct InitialKeys {
     private let reader: KeyReader
     private let prefix: String?
     private let key: String?
-    private var versions: [[UInt8]: KVProtocols.Version] = [:]
+    private var listedVersions: [[UInt8]: KVProtocols.Version] = [:]
 
     init(_ reader: KeyReader, prefix: String?, key: String?) {
         self.reader = reader
@@ -23,25 +23,29 @@ struct InitialKeys {
     }
 
     /// Whether the last listing already included this change or a later change to its key.
-    func covers(_ change: Change) -> Bool { versions[Array(change.key.utf8)].map { $0 >= change.version } ?? false }
+    func covers(_ change: Change) -> Bool {
+        listedVersions[Array(change.key.utf8)].map { $0 >= change.version } ?? false
+    }
 
     /// Passes each key to `show` as a put event. Waits for unavailable partitions instead of omitting their keys.
     mutating func list(_ show: (EventParser.Event) -> Void) async throws {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        versions = [:]
+        listedVersions = [:]
         var cursor: String?
         repeat {
-            let page = try await page(after: cursor)
+            let page = try await fetchPage(after: cursor)
             for entry in page.entries {
-                if versions.count < Self.maximumVersions { versions[Array(entry.key.utf8)] = .init(entry.version) }
+                if listedVersions.count < Self.maximumVersions {
+                    listedVersions[Array(entry.key.utf8)] = .init(entry.version)
+                }
                 show(EventParser.Event(name: "put", data: Array(try encoder.encode(entry))))
             }
             cursor = page.next
         } while cursor != nil
     }
 
-    private func page(after cursor: String?) async throws -> (entries: [EntryDocument], next: String?) {
+    private func fetchPage(after cursor: String?) async throws -> (entries: [EntryDocument], next: String?) {
         var hasWarned = false
         while true {
             do {

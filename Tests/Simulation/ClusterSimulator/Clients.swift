@@ -84,7 +84,7 @@ final class Clients: @unchecked Sendable {
         for violation in verdict.violations { time.fail(violation.property, violation.text) }
         if verdict.undecided > 0 { time.fail(.linearizability, "the search for a linear order was abandoned") }
         for call in calls.flatMap(\.parts) {
-            guard case .refused = call.outcome, case .put(_, let value, _, _) = call.operation else { continue }
+            guard case .rejected = call.outcome, case .put(_, let value, _, _) = call.operation else { continue }
             if stored.contains(value) { time.fail(.outcomes, "#\(call.id) was refused, but its value was stored") }
         }
     }
@@ -141,9 +141,9 @@ final class Clients: @unchecked Sendable {
 
     private func classify(_ call: Call, mustSucceed: Bool) {
         switch (call.operation, call.outcome) {
-        case (_, .refused) where mustSucceed, (_, .unknown) where mustSucceed:
+        case (_, .rejected) where mustSucceed, (_, .unknown) where mustSucceed:
             time.fail(.liveness, "a request failed in a healthy cluster: \(call)")
-        case (_, .refused): time.count(.refusals)
+        case (_, .rejected): time.count(.refusals)
         case (_, .unknown) where call.operation.isWrite: time.count(.unknownOutcomes)
         case (.get(let key), .value(let record)) where record.isIntact(for: key):
             workload.versions[key] = record.version

@@ -97,5 +97,7 @@ final class ControllerFaults {
         time.random.pick(cluster.hosts.filter { $0.name != host.process.name }).crash(downFor: 1_000)
     }
 
-    private func resign(_ host: EmbeddedHost) { host.process.put(.perform { $0?.system.observe(.resign) }) }
+    private func resign(_ host: EmbeddedHost) {
+        host.process.put(.perform { $0?.systemReplica.handleBroadcast(.resign) })
+    }
 }

@@ -82,7 +82,7 @@ final class ControllerHost {
     @discardableResult
     func call<Value>(_ body: (ControllerCore) throws -> Value) -> Value? {
         guard map?.system != nil else { return callSeparate(body) }
-        return leader?.call { try $0.active().map(body) }
+        return leader?.call { try $0.activeCore().map(body) }
     }
 
     @discardableResult

@@ -17,10 +17,10 @@ struct ControllerSearch {
 
     /// Recovering nodes come first, so that recoveries also race with a working controller.
     func start() {
-        let status = process.core.system.board.status
+        let status = process.core.systemReplica.statusBoard.status
         let recovering = controller.embedded.filter(\.isRecovering).map(\.process.name)
         let all = controller.embedded.map(\.process.name) + (status.map?.system == nil ? [ControllerHost.name] : [])
-        let active = status.active.map { [$0.name] } ?? []
+        let active = status.activeController.map { [$0.name] } ?? []
         ask((recovering + active + time.random.shuffled(all))[...])
     }
 

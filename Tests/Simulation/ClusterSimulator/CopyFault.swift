@@ -82,17 +82,19 @@ struct CopyFault {
         if processes.allSatisfy(\.hasReachedController), let process = processes.first {
             process.requireNoWrite(to: cluster.scenario.keys[0], partitions: cluster.scenario.partitions)
         }
-        if processes.allSatisfy(\.exchange.copies.isCopy) {
+        if processes.allSatisfy(\.exchange.copyGuard.isCopy) {
             cluster.clients.sendRandomRequest(to: time.random.pick(cluster.hosts))
         }
         time.run(for: 90_000)
         for process in cluster.hosts.compactMap(\.process) {
-            if let reason = process.core.cluster.refusal { time.fail(.invariants, "\(process.name): \(reason)") }
+            if let reason = process.core.cluster.rejectionReason {
+                time.fail(.invariants, "\(process.name): \(reason)")
+            }
         }
     }
 
     private func areRejected(_ copies: [NodeHost]) -> Bool {
-        copies.allSatisfy { $0.process?.exchange.copies.isCopy == true }
+        copies.allSatisfy { $0.process?.exchange.copyGuard.isCopy == true }
             && cluster.controller.call { $0.health().reasons.contains { $0.contains("runs on a copy") } } == true
     }
 

@@ -27,12 +27,12 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
         core = EmbeddedCore(
             name: process.name, settings: controller.settings, mayCreateCluster: mayCreateCluster, system: self,
             logger: TraceLog.logger("\(process.name) controller", time: time), clock: controller.clock,
-            transfer: { node in process.put(.perform { $0?.system.transferLeadership(to: node) }) },
+            transfer: { node in process.put(.perform { $0?.systemReplica.transferLeadership(to: node) }) },
             makeRandom: { Randomness(time.random.next()) })
         tick()
     }
 
-    var status: SystemStatus { process.core.system.board.status }
+    var status: SystemStatus { process.core.systemReplica.statusBoard.status }
 
     var hasDetectedCluster: Bool { core?.hasDetectedCluster ?? false }
 
@@ -68,7 +68,9 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
     }
 
     func run(_ request: SystemRequest) -> SystemResponse {
-        guard case .swap(SystemPersistence.headRecord, let value, _) = request else { return wait(for: request) }
+        guard case .compareAndSwap(SystemPersistence.headRecordNumber, let value, _) = request else {
+            return wait(for: request)
+        }
         controller.beforeNextCommit.take()?(self)
         let response = wait(for: request)
         switch response {
@@ -81,7 +83,7 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
 
     private func wait(for request: SystemRequest) -> SystemResponse {
         nonisolated(unsafe) var response: SystemResponse?
-        process.put(.perform { $0?.system.submit(request) { response = $0 } })
+        process.put(.perform { $0?.systemReplica.submit(request) { response = $0 } })
         time.run(for: (SystemRequests.timeout + 500) * 1_000) { response != nil || !process.isAlive }
         return response ?? .unknown
     }
@@ -91,7 +93,7 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
             tick()
             call { core -> Void? in
                 core.tick()
-                guard !isRecovering, let active = core.active() else { return nil }
+                guard !isRecovering, let active = core.activeCore() else { return nil }
                 controller.check(active)
                 return controller.afterTick(active)
             }

@@ -57,7 +57,7 @@ final class FaultInjector {
         guard cluster.scenario.redis != nil, time.random.chance(cluster.scenario.profile == .redis ? 0.3 : 0.7) else {
             return host
         }
-        let partition = RedisScenario.layout.root.partition(of: cluster.scenario.partitions)
+        let partition = RedisScenario.layout.rootKey.partition(of: cluster.scenario.partitions)
         return cluster.hosts.first { $0.process?.core.replicas[partition]?.machine.isLeading == true } ?? host
     }
 

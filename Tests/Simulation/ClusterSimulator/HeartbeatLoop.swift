@@ -4,7 +4,7 @@ import KVProtocols
 @testable import KVNode
 @testable import KVSimulator
 
-/// Carries the heartbeats of one process, in the order of `Node.run` and `Node.heartbeats`.
+/// Carries the heartbeats of one process, in the order of `Node.run` and `Node.runHeartbeatLoop`.
 struct HeartbeatLoop: @unchecked Sendable {
     private static let timeout: UInt64 = 2_000_000
 
@@ -40,7 +40,7 @@ struct HeartbeatLoop: @unchecked Sendable {
             reply in
             guard let reply else { return fail(retryingAfter: 100) }
             process.respondedAt = time.now
-            process.exchange.session.delivered(holdingsRecipient)
+            process.exchange.session.markHoldingsDelivered(holdingsRecipient)
             process.put(.perform { if let core = $0 { apply(reply, to: core) } })
         }.start()
     }
@@ -68,7 +68,7 @@ struct HeartbeatLoop: @unchecked Sendable {
                 return process.after(Self.timeout) { fail(retryingAfter: 0) }
             }
             process.after(network.latency()) {
-                process.exchange.session.delivered(holdingsRecipient)
+                process.exchange.session.markHoldingsDelivered(holdingsRecipient)
                 process.put(.perform { if let core = $0 { apply(reply, to: core) } })
             }
         }
@@ -85,7 +85,8 @@ struct HeartbeatLoop: @unchecked Sendable {
     }
 
     private func updateLinks(after reply: HeartbeatReply?) {
-        process.exchange.copies.linkIdentity(process.core.cluster.identity, after: reply).map(process.endpoint.restart)
+        process.exchange.copyGuard.updateLinkIdentity(process.core.cluster.identity, after: reply).map(
+            process.endpoint.restart)
     }
 
     private func apply(_ reply: HeartbeatReply, to core: NodeCore) {

@@ -27,7 +27,7 @@ final class MessageMutator {
 
     func alter(_ heartbeat: Heartbeat) -> Heartbeat {
         guard chance(in: 4) else { return heartbeat }
-        return counted(try? ExtremeJSON.mutate(heartbeat, using: &random)?.checked()) ?? heartbeat
+        return counted(try? ExtremeJSON.mutate(heartbeat, using: &random)?.validated()) ?? heartbeat
     }
 
     func alter(_ reply: HeartbeatReply) -> HeartbeatReply {
@@ -38,9 +38,9 @@ final class MessageMutator {
             full.map?.epoch += 1
         }
         if chance(in: 8) { full.fence = 1 }
-        guard var extreme = counted(try? ExtremeJSON.mutate(full, using: &random)?.checked()) else { return reply }
+        guard var extreme = counted(try? ExtremeJSON.mutate(full, using: &random)?.validated()) else { return reply }
         extreme.nextMilliseconds = Int(
-            HeartbeatExchange.interval(usual: Scenario.heartbeatMilliseconds, wanted: extreme.nextMilliseconds))
+            HeartbeatExchange.interval(configured: Scenario.heartbeatMilliseconds, requested: extreme.nextMilliseconds))
         return extreme
     }
 

@@ -61,7 +61,7 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
     private final class Link {
         unowned let owner: Endpoint
         let peer: NodeInfo
-        var boots: PeerBoots
+        var boots: PeerBootCounters
         var outgoing: Connection?
         var incoming: Connection?
         var isReported = false
@@ -70,7 +70,7 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
         init(_ owner: Endpoint, _ peer: NodeInfo) {
             self.owner = owner
             self.peer = peer
-            boots = PeerBoots(peer.boot)
+            boots = PeerBootCounters(peer.boot)
         }
     }
 
@@ -190,7 +190,7 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
                 "  \(identity.node)>\(node) p\(partition) \(TraceFormat.text(header)) \(TraceFormat.text(message))")
         case .request(_, .operation): time.count(.forwards)
         case .request(_, .detour): time.count(.detours)
-        case .reply(let id, .outcome(.refused(.notLeader))) where id > 0: time.count(.redirects)
+        case .reply(let id, .outcome(.rejected(.notLeader))) where id > 0: time.count(.redirects)
         default: break
         }
         time.trace("  \(identity.node)>\(node) \(message)")
@@ -220,14 +220,16 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
         guard let back = other.link(to: identity), self.link(to: other.identity) === link else {
             return time.count(.rejectedGreetings)
         }
-        let objection = back.boots.objection(
-            toCaller: identity.boot, reached: back.outgoing?.boots.receiver,
+        let objection = back.boots.rejectionReason(
+            forInbound: identity.boot, outboundBoot: back.outgoing?.boots.receiver,
             isOtherProcess: back.outgoing?.copies.receiver != (copy != nil))
         if objection != nil, let mark = back.mark {
             onEvent(.received(from: link.peer.id, [.journal(.remembered(mark))]))
         }
-        guard objection == nil, link.boots.reach(other.identity.boot) else { return time.count(.rejectedGreetings) }
-        back.boots.accept(caller: identity.boot)
+        guard objection == nil, link.boots.confirmOutbound(other.identity.boot) else {
+            return time.count(.rejectedGreetings)
+        }
+        back.boots.record(inbound: identity.boot)
         other.closeOtherBoots(of: back)
         closeOtherBoots(of: link)
         if let replaced = back.incoming, replaced.sender !== link { close(replaced) }

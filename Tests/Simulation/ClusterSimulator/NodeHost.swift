@@ -46,7 +46,7 @@ final class NodeHost: @unchecked Sendable {
         if scenario.keys.count > 10 { settings.machine.rangeKeys = 1 }
         // Transactions of three keys then count as large.
         if scenario.keys.count != 10 { settings.machine.claimKeys = 1 }
-        if scenario.space != nil { settings.machine.transactionBytes /= SpaceScenario.scale }
+        if scenario.space != nil { settings.machine.maximumTransactionBytes /= SpaceScenario.scale }
         settings.verifiesReads = scenario.verifiesReads
         settings.isolatesZones = scenario.profile == .zones
         if scenario.controlNames.contains(name) { settings.controlAddress = "\(advertised):3" }
@@ -105,8 +105,8 @@ final class NodeHost: @unchecked Sendable {
     func restartGracefully(downFor duration: UInt64) {
         process?.isHurried = true
         process?.put(
-            .leave { [weak self] in
-                self?.process?.put(.finish { [weak self] in self?.stop(downFor: duration) })
+            .transferLeadership { [weak self] in
+                self?.process?.put(.drainOperations { [weak self] in self?.stop(downFor: duration) })
             })
     }
 

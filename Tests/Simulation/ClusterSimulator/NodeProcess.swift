@@ -48,7 +48,7 @@ final class NodeProcess: @unchecked Sendable {
         drive.updateFreeSpace()
         let directory = try DataDirectory(
             path: "/data", backendType: settings.backend, disk: drive.disk, newIdentity: time.random.next() | 1,
-            reserveUnit: scenario.space == nil ? Reserves.standardUnit : SpaceScenario.unit)
+            reserveUnit: scenario.space == nil ? Reserves.defaultUnitBytes : SpaceScenario.unit)
         var storageSettings = NodeStorage.Settings(
             seed: settings.digestSeed, segmentBytes: 8_192, flushOperations: scenario.flushOperations,
             scrubBytesPerSecond: 4 << 20, scrubPassMilliseconds: 3_000)
@@ -56,16 +56,16 @@ final class NodeProcess: @unchecked Sendable {
         storage = try NodeStorage(
             directory: directory, backend: drive.open(), partitions: settings.partitions,
             settings: storageSettings,
-            driver: .caller, clock: clock, versionCache: VersionCache(partitions: settings.partitions, places: 2)
+            driver: .caller, clock: clock, versionCache: VersionCache(partitions: settings.partitions, capacity: 2)
         ) { relay.process?.notify($0) }
-        let session = ControllerSession(directory: directory, found: storage.durable)
+        let session = ControllerSession(directory: directory, positionAtStart: storage.durable)
         exchange = HeartbeatExchange(settings: settings, session: session, clock: clock, logger: logger)
         let stored = try storage.boot(settings, newIncarnation: time.random.next() | 1)
         endpoint = Endpoint(stored.identity, network: network, time: time)
         stored.map.map(endpoint.update)
         core = NodeCore(
             settings: settings, storage: storage, stored: stored, links: endpoint, logger: logger, clock: clock,
-            onMoveProgress: { relay.process?.isHurried = true })
+            requestHeartbeat: { relay.process?.isHurried = true })
         relay.process = self
         endpoint.onEvent = { relay.process?.put(.peer($0)) }
         tick(0)
@@ -100,8 +100,8 @@ final class NodeProcess: @unchecked Sendable {
         (isAlive, mailbox) = (false, [])
         core.replicas.cancelDurabilityWaits()
         endpoint.shutDown(isSilent: losesPower)
-        time.count(.prefetches, Int(storage.prefetcher.completedReads))
-        time.count(.quarantines, Int(core.integrityChecker.quarantines))
+        time.count(.prefetches, Int(storage.prefetcher.completedReadCount))
+        time.count(.quarantines, Int(core.integrityChecker.quarantineCount))
         drive.crash(losesPower: losesPower) {
             _ = storage.journal.step()
             _ = storage.flusher.step()
@@ -116,7 +116,7 @@ final class NodeProcess: @unchecked Sendable {
         endpoint.tick()
         if number % 8 == 7, time.now >= drive.faults.hungReads {
             storage.scrub?.runWhileBusy()
-            storage.expiry?.runWhileBusy()
+            storage.expirySearch?.runWhileBusy()
             wake(storage.journal)
             wake(storage.flusher)
         }
@@ -137,15 +137,15 @@ final class NodeProcess: @unchecked Sendable {
         drive.updateFreeSpace()
         endpoint.blockedUntil = time.now + drive.measuring { core.turn(batch) }
         for text in core.checkInvariants() { time.fail(.invariants, "\(name): \(text)") }
-        if core.integrityChecker.quarantines > 0, !drive.wasCorrupted {
+        if core.integrityChecker.quarantineCount > 0, !drive.wasCorrupted {
             time.fail(.digests, "\(name) quarantined a replica although its backend is intact")
         }
         if core.cluster.isRolledBack, !drive.wasRestored {
             time.fail(.invariants, "\(name) was rejected as rolled back although its directory was never restored")
         }
         if storage.appended > storage.durable { wake(storage.journal) }
-        if storage.view.isFlushing, storage.pendingJob == nil { wake(storage.flusher) }
-        while scheduledReads < storage.prefetcher.pool?.queued ?? 0 {
+        if storage.view.isFlushing, storage.pendingFlushJob == nil { wake(storage.flusher) }
+        while scheduledReads < storage.prefetcher.pool?.queuedCount ?? 0 {
             scheduledReads += 1
             after(readerDelay(), read)
         }
@@ -177,7 +177,7 @@ final class NodeProcess: @unchecked Sendable {
     private func read() {
         scheduledReads -= 1
         guard let pool = storage.prefetcher.pool else { return }
-        let duration = drive.measuring { pool.run(at: time.random.below(pool.queued)) }
+        let duration = drive.measuring { pool.runQueuedRead(at: time.random.below(pool.queuedCount)) }
         guard hasUnannouncedReads else { return }
         hasUnannouncedReads = false
         after(duration + readerDelay()) { [self] in put(.storage(.prefetched)) }

@@ -229,7 +229,7 @@ final class SimulatedCluster {
             if core.cluster.isRolledBack { return "\(process.name) is rolled back" }
             if core.shutdown.hasBegun { return "\(process.name) is stopping" }
             if core.peers.connected.count != processes.count - 1 { return "\(process.name) lacks a link" }
-            if process.storage.view.overlayEntries > 0 { return "\(process.name) has unflushed writes" }
+            if process.storage.view.overlayEntryCount > 0 { return "\(process.name) has unflushed writes" }
             if process.drive.backend.state.withLock({ !$0.corrupt.isEmpty }) { return "\(process.name) is corrupt" }
             if process === draining?.process, map.partitions.contains(where: { $0.contains(core.cluster.me) }) {
                 return "\(process.name) is not drained"
@@ -252,7 +252,7 @@ final class SimulatedCluster {
         guard !system.isJoint, system.members.allSatisfy(eligible.contains),
             system.members.count == [5, 3, 1].first(where: { $0 <= eligible.count })
         else { return "has the replicas \(TraceFormat.text(system))" }
-        let leaders = processes.compactMap(\.core.system.leading)
+        let leaders = processes.compactMap(\.core.systemReplica.leadership)
         return leaders.count == 1 && leaders[0].synced && leaders[0].lagging.isEmpty ? nil : "is not in sync"
     }
 

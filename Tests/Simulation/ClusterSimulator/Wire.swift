@@ -46,7 +46,7 @@ final class Wire {
 
     private func writeMessages() -> Bool {
         let messages = outbox.take()
-        outbox.release(messages.reduce(0) { $0 + PeerOutbox.cost(of: $1) })
+        outbox.release(messages.reduce(0) { $0 + PeerOutbox.memoryBytes(of: $1) })
         if !messages.isEmpty { write(messages, bytes: messages.reduce(0) { $0 + PeerCodec.length(of: $1) }) }
         return !messages.isEmpty
     }
@@ -54,9 +54,9 @@ final class Wire {
     private func writePiece() -> Bool {
         large = large ?? outbox.takeLarge().map { ($0, PeerCodec.length(of: $0)) }
         guard let (message, left) = large else { return false }
-        let isLast = left <= PeerPiece.length
-        write(isLast ? [message] : [], bytes: min(left, PeerPiece.length))
-        large = isLast ? nil : (message, left - PeerPiece.length)
+        let isLast = left <= PeerPiece.maximumPartBytes
+        write(isLast ? [message] : [], bytes: min(left, PeerPiece.maximumPartBytes))
+        large = isLast ? nil : (message, left - PeerPiece.maximumPartBytes)
         if isLast { outbox.releaseLarge() }
         return true
     }

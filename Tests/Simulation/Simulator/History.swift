@@ -29,7 +29,7 @@ public struct Call: Sendable {
     var counts: Bool {
         if case .transaction = operation { return false }
         return switch outcome {
-        case .refused: false
+        case .rejected: false
         case nil, .unknown: operation.isWrite
         default: operation.key != nil
         }
@@ -167,7 +167,7 @@ public struct LinearizabilityChecker {
             return write(call.operation, version: version == .zero ? nil : version, number: number, state)
         case nil, .unknown:
             return write(call.operation, version: nil, number: nil, state)
-        case .passed, .refused, .transacted:
+        case .passed, .rejected, .transacted:
             return state
         }
     }

@@ -51,7 +51,7 @@ extension HistoryLine {
 
     private static func isOpen(_ outcome: Outcome) -> Bool {
         switch outcome {
-        case .unknown, .refused: true
+        case .unknown, .rejected: true
         default: false
         }
     }
@@ -77,12 +77,12 @@ extension HistoryLine {
         let told = try version(version, "version")
         switch outcome {
         case .unknown: return op == .get ? nil : .unknown(acked: 0, required: 0)
-        case .notApplied: return .refused(.failed)
+        case .notApplied: return .rejected(.failed)
         case .absent: return .absent
         case .conditionFailed:
             // A missing version does not mean that the key has none. Such a response only shows that nothing was
             // written.
-            return told.map { .conditionFailed(current: $0) } ?? .refused(.failed)
+            return told.map { .conditionFailed(current: $0) } ?? .rejected(.failed)
         case .ok where op == .get:
             guard let told, let value else {
                 throw HistoryLineError(description: "a read needs a value and its version")

@@ -72,7 +72,7 @@ public struct Observation: Sendable {
             ending = .written(version == .zero ? nil : version)
         case .conditionFailed(let current): ending = .failed(current)
         case .notANumber(let current): ending = .failed(current)
-        case .refused: ending = .notApplied
+        case .rejected: ending = .notApplied
         case nil, .unknown: ending = .unknown
         case .passed, .transacted: return nil
         }

@@ -133,14 +133,14 @@ struct RunHash {
         case .notANumber(let current):
             add(6)
             add(current)
-        case .refused(let refusal):
-            add(7, code(refusal))
+        case .rejected(let rejection):
+            add(7, code(rejection))
         case .unknown(let acked, let required): add(8, UInt64(clamping: acked), UInt64(clamping: required))
         }
     }
 
-    private func code(_ refusal: Refusal) -> UInt64 {
-        switch refusal {
+    private func code(_ rejection: OperationRejection) -> UInt64 {
+        switch rejection {
         case .notLeader(let leader): 1 + UInt64(leader?.rawValue ?? 0) << 8
         case .electing: 2
         case .noQuorum(let reachable, let required):

@@ -69,7 +69,7 @@ struct SimulatedController {
         if report.membership.epoch > map.epoch { isRolledBack = true }
         guard !isRolledBack, known.contains(node) else { return }
         reports[node] = report
-        _ = detector.heard(node, healthy: report.isHealthy, now: Int(now / 1_000))
+        _ = detector.recordHeartbeat(node, healthy: report.isHealthy, now: Int(now / 1_000))
     }
 
     /// The membership that it would publish next.
@@ -80,7 +80,7 @@ struct SimulatedController {
         let nodes = known.map { node in
             MovePlanner.Node(
                 id: node, condition: detector.status(of: node)?.condition ?? .down,
-                isSettled: detector.isSettled(node, now: time), isDraining: draining.contains(node))
+                isStable: detector.isStable(node, now: time), isDraining: draining.contains(node))
         }
         var leader: (ballot: Ballot, report: Report)?
         for node in known.sorted() where detector.isLive(node) && map.contains(node) {
@@ -96,7 +96,7 @@ struct SimulatedController {
                         lagging: $0.report.lagging)
                 }
             ])
-        input.quarantined[0] = Set(reports.filter(\.value.isQuarantined).keys)
+        input.quarantinedNodes[0] = Set(reports.filter(\.value.isQuarantined).keys)
         return planner.plan(input).first?.membership
     }
 }

@@ -73,7 +73,7 @@ public struct Metrics: Sendable {
     public var operations = 0
     public var responded = 0
     public var unknown = 0
-    public var refused = 0
+    public var rejected = 0
     public var elections = 0
     public var purges = 0
     public var rememberships = 0
@@ -96,7 +96,7 @@ public struct Metrics: Sendable {
         operations += other.operations
         responded += other.responded
         unknown += other.unknown
-        refused += other.refused
+        rejected += other.rejected
         elections += other.elections
         purges += other.purges
         rememberships += other.rememberships

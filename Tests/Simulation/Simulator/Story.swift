@@ -112,7 +112,7 @@ enum TraceFormat {
         case .transacted(let holds, let outcomes): "\(holds ? "then" : "else") \(outcomes.map(text))"
         case .conditionFailed(let current): "condition failed, current \(current?.description ?? "none")"
         case .notANumber(let current): "not a number @\(current)"
-        case .refused(let why): "refused: \(why)"
+        case .rejected(let why): "refused: \(why)"
         case .unknown(let acked, let required): "unknown, \(acked)/\(required)"
         }
     }

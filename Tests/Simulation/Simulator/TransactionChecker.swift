@@ -11,7 +11,7 @@ extension Call {
         switch outcome {
         case .transacted(let holds, let outcomes):
             parts = Array(zip(holds ? transaction.then : transaction.otherwise, outcomes.map { Optional($0) }))
-        case nil, .unknown, .refused:
+        case nil, .unknown, .rejected:
             parts = (transaction.then + transaction.otherwise).filter(\.isWrite).map { ($0, outcome) }
         default: parts = []
         }

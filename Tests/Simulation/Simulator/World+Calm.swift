@@ -112,8 +112,8 @@ extension World {
         for id in asked {
             switch calls[Int(id) - 1].outcome {
             case nil: violation(.liveness, "#\(id) was not answered in calm")
-            case .refused(.overloaded): break
-            case .refused(let why): violation(.liveness, "#\(id) was refused in calm: \(why)")
+            case .rejected(.overloaded): break
+            case .rejected(let why): violation(.liveness, "#\(id) was refused in calm: \(why)")
             case .unknown: violation(.liveness, "#\(id) ended unknown in calm")
             default: break
             }

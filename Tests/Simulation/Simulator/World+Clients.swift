@@ -79,11 +79,11 @@ extension World {
         }
         calls.append(Call(id: id, operation: operation, wall: wall, invoked: now))
         guard nodes[index(node)].process != nil, nodes[index(node)].pausedUntil <= now else {
-            calls[calls.count - 1].outcome = .refused(.failed)
+            calls[calls.count - 1].outcome = .rejected(.failed)
             return id
         }
         if operation.isWrite, self.node(node).fullUntil > now {
-            calls[calls.count - 1].outcome = .refused(.full)
+            calls[calls.count - 1].outcome = .rejected(.full)
             return id
         }
         note("client asks \(node): #\(id) \(TraceFormat.text(operation))")
@@ -122,8 +122,8 @@ extension World {
         calls[place].outcome = reply.outcome
         let operation = calls[place].operation
         switch reply.outcome {
-        case .refused:
-            report.metrics.refused += 1
+        case .rejected:
+            report.metrics.rejected += 1
             if proposed.contains(reply.id) { violation(.outcomes, "#\(reply.id) was refused, but had been proposed") }
         case .unknown:
             report.metrics.unknown += 1
@@ -233,7 +233,7 @@ extension World {
             hash.add(record.version)
             guard let value = record.value, let call = writers[value] else { continue }
             proposed.insert(call)
-            if case .refused = calls[Int(call) - 1].outcome {
+            if case .rejected = calls[Int(call) - 1].outcome {
                 violation(.outcomes, "#\(call) was refused, but \(node.id) stores it")
             }
         }

@@ -41,7 +41,8 @@ extension World {
     func heartbeats() {
         queue.schedule(.heartbeats, at: now + 500_000)
         if isCalm { replaceLost() }
-        if options.weather != .controller, let next = rebuild.evicting(), isPossible(next), isCalm || random.chance(0.5)
+        if options.weather != .controller, let next = rebuild.evictionMembership(), isPossible(next),
+            isCalm || random.chance(0.5)
         {
             publish(next)
         }
@@ -78,7 +79,9 @@ extension World {
             guard report.isSynced, published.isJoint, published.epoch == epoch else { return }
             guard rebuild.mayFinish(under: .init(epoch: epoch, isSynced: true, node: node, lagging: report.lagging))
             else { return }
-            return publish(rebuild.finishing(replicas: profile.policy.replicas, mayRejoin: rebuild.corrupt.contains))
+            return publish(
+                rebuild.membershipAfterMove(replicas: profile.policy.replicas, mayRejoin: rebuild.corruptNodes.contains)
+            )
         }
         guard controller.isUp else { return }
         controller.heard(from: node, report, now: now)

@@ -41,6 +41,6 @@ extension World {
     var rebuild: ReplicaRebuild {
         let live = published.everyone.filter { node($0).process != nil }
         let corrupt = live.filter { node($0).process?.machine.isQuarantined == true }
-        return ReplicaRebuild(membership: published, corrupt: Set(corrupt), live: live)
+        return ReplicaRebuild(membership: published, corruptNodes: Set(corrupt), live: live)
     }
 }

@@ -90,7 +90,7 @@ private struct Summary {
             """
             profile     \(profile.rawValue)
             seeds       \(seeds), of which \(failed) failed
-            operations  \(metrics.operations): \(metrics.responded) answered, \(metrics.refused) refused, \
+            operations  \(metrics.operations): \(metrics.responded) answered, \(metrics.rejected) refused, \
             \(metrics.unknown) unknown
             events      \(metrics.events)
             elections   \(metrics.elections)

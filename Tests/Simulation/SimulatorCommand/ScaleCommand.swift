@@ -56,10 +56,12 @@ struct ScaleCommand {
 
     /// Plans until nothing changes. Each plan with steps produces a map, which every node downloads at most once.
     private func settle(_ title: String, _ nodes: [MovePlanner.Node], _ partitions: inout [Membership], mapBytes: Int) {
-        var planner = MovePlanner(limit: moves)
+        var planner = MovePlanner(maximumMoves: moves)
         var times: [Duration] = []
         while true {
-            let leaders = partitions.map { MovePlanner.Leader(epoch: $0.epoch, isSynced: true, node: $0.members.first) }
+            let leaders = partitions.map {
+                MovePlanner.LeaderStatus(epoch: $0.epoch, isSynced: true, node: $0.members.first)
+            }
             let input = MovePlanner.Input(
                 partitions: partitions, nodes: nodes, policy: policy, leaders: leaders, quorum: policy.quorum)
             let (steps, time) = timed { planner.plan(input) }

@@ -46,7 +46,7 @@ public final class LaxBackend: StorageBackend {
     public static func factory(_ type: String, over base: BackendFactory, habits: Quirks) -> BackendFactory {
         BackendFactory(type: type, summary: "takes every freedom of the contract") { context throws(StorageError) in
             let disk = SystemDisk()
-            let names = try disk.names(in: context.path).filter { !$0.hasPrefix(".") }
+            let names = try disk.entryNames(in: context.path).filter { !$0.hasPrefix(".") }
             guard names.isEmpty || names.contains(where: { $0.hasPrefix("lax-") }) else {
                 throw StorageError(.foreign, "the directory is not empty", path: context.path)
             }
@@ -117,7 +117,7 @@ public final class LaxBackend: StorageBackend {
     public func destroy() throws(StorageError) {
         try backend.destroy()
         guard let directory else { return }
-        for name in try SystemDisk().names(in: directory) where name.hasPrefix("lax-") {
+        for name in try SystemDisk().entryNames(in: directory) where name.hasPrefix("lax-") {
             try SystemDisk().remove("\(directory)/\(name)")
         }
     }

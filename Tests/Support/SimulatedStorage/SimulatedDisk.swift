@@ -19,7 +19,7 @@ final class SimulatedDisk: StorageDisk {
         /// A rename finds the disk full if the file's old or new name begins with this.
         var rejectedRename: String?
         /// The free space that the disk reports.
-        var space = DiskSpace(total: 0, bytes: 0, files: 0)
+        var space = DiskSpace(totalBytes: 0, freeBytes: 0, freeInodes: 0)
         /// Replaces `space`: the files then share this many bytes with `otherBytes`, and are created only if they fit.
         var capacity: Int?
         var otherBytes = 0
@@ -97,17 +97,17 @@ final class SimulatedDisk: StorageDisk {
         let (isThere, hasParent) = state.withLock { state in
             (state.image.names[path] != nil, state.image.names[DiskImage.directory(of: path)] == .directory)
         }
-        if isThere { return .existed }
+        if isThere { return .alreadyExists }
         guard hasParent else { return .parentMissing }
         try call(.growth) { $0.image.makeDirectory(path) }
-        return .made
+        return .created
     }
 
     func permissions(ofDirectory path: String) throws(StorageError) -> UInt32? {
         state.withLock { $0.image.names[path] == .directory ? 0o700 : nil }
     }
 
-    func names(in directory: String) throws(StorageError) -> [String] {
+    func entryNames(in directory: String) throws(StorageError) -> [String] {
         state.withLock { state in
             state.image.names.keys
                 .filter { $0 != "/" && DiskImage.directory(of: $0) == directory }
@@ -165,7 +165,7 @@ final class SimulatedDisk: StorageDisk {
     func space(in directory: String) throws(StorageError) -> DiskSpace {
         state.withLock { state in
             guard let capacity = state.capacity, let free = state.freeBytes else { return state.space }
-            return DiskSpace(total: UInt64(capacity), bytes: UInt64(free), files: .max)
+            return DiskSpace(totalBytes: UInt64(capacity), freeBytes: UInt64(free), freeInodes: .max)
         }
     }
 
@@ -255,7 +255,7 @@ private final class SimulatedFile: StorageFile {
 
     func sync() throws(StorageError) { try disk.sync(id) }
 
-    func reserve() throws(StorageError) {
+    func reserveSpace() throws(StorageError) {
         try disk.state.withLock { state throws(StorageError) in
             guard !state.hasUnfillableHoles, state.image.holes[id, default: 0] <= state.freeBytes ?? .max else {
                 throw SimulatedDisk.full
@@ -264,7 +264,7 @@ private final class SimulatedFile: StorageFile {
         }
     }
 
-    func free(from offset: Int) -> Bool {
+    func punchHole(from offset: Int) -> Bool {
         disk.state.withLock { state in
             guard state.capacity != nil, length - offset > state.image.holes[id, default: 0] else { return false }
             state.image.holes[id] = length - offset

@@ -84,7 +84,7 @@ import Testing
         Case(method: "DELETE", target: "/health", status: 405, code: "method_not_allowed", says: "GET"),
     ]
 
-    @Test func `each bad request gets a clear answer and changes nothing`() async throws {
+    @Test func `each bad request gets a clear error response and changes nothing`() async throws {
         try await Cluster.with { cluster in
             let node = cluster.node("worker1")
             let safe = try await node.put("safe", "kept")
@@ -123,7 +123,7 @@ import Testing
         }
     }
 
-    @Test func `keys that look like paths are keys, and stay in the data directory`() async throws {
+    @Test func `keys that look like paths are ordinary keys and stay in the data directory`() async throws {
         try await Cluster.with { cluster in
             let longest = String(repeating: "k", count: 480)
             // The text in the request, and the key that it denotes.

@@ -5,7 +5,7 @@ import Testing
 
 /// Checks that the examples in Sources/Clients/Swift/README.md match the code compiled here, and that they run.
 @Suite struct ClientPageTests {
-    @Test func `the examples run, and are those of the page`() async throws {
+    @Test func `the examples run and match those in the Swift client README`() async throws {
         try await Cluster.with { cluster in
             let ports = cluster.nodes.prefix(3).map { cluster.node($0).port }
             let store = try StoreClient(ports.map { "127.0.0.1:\($0)" })

@@ -13,7 +13,7 @@ import Testing
         /// Words that were certainly appended, possibly appended, or certainly not appended.
         var words: [String] = []
         var perhaps: Set<String> = []
-        var refused: Set<String> = []
+        var rejected: Set<String> = []
         /// The versions of acknowledged writes, each with the number of resets that the watch had reported before the
         /// write began.
         var written: [(version: String, resets: Int)] = []
@@ -32,7 +32,7 @@ import Testing
         func withLock<Result: Sendable>(_ body: (inout Log) -> Result) -> Result { log.withLock { body(&$0) } }
     }
 
-    @Test func `a client goes on while one node after the other is killed`() async throws {
+    @Test func `a client keeps working while nodes are killed one at a time`() async throws {
         try await Cluster.with(.withoutMoves) { cluster in
             let addresses = cluster.nodes.map { "127.0.0.1:\(cluster.node($0).port)" }
             let direct = try StoreClient(addresses)
@@ -134,7 +134,7 @@ import Testing
             } catch {
                 switch error.kind {
                 case .outcomeUnknown: log.withLock { _ = $0.perhaps.insert(word) }
-                case .conflict, .notApplied: log.withLock { _ = $0.refused.insert(word) }
+                case .conflict, .notApplied: log.withLock { _ = $0.rejected.insert(word) }
                 case .unavailable: break
                 default: throw error
                 }
@@ -154,7 +154,7 @@ import Testing
         let found = text.split(separator: " ").map(String.init)
         #expect(Set(found).count == found.count, "a word was appended twice")
         #expect(log.words.allSatisfy(Set(found).contains), "acknowledged words are lost")
-        #expect(log.refused.isDisjoint(with: found), "words were appended that were said not to be")
+        #expect(log.rejected.isDisjoint(with: found), "words were appended that were said not to be")
         #expect(Set(found).subtracting(log.words).isSubset(of: log.perhaps))
         #expect(try await client.entries().reduce(into: 0) { count, _ in count += 1 } == 2)
     }

@@ -4,7 +4,7 @@ import Testing
 
 /// `kv` as a client of a running cluster: results on standard output, exit codes for scripts.
 @Suite struct CommandTests {
-    @Test func `client commands print results and end with the right code`() async throws {
+    @Test func `client commands print results and exit with the correct code`() async throws {
         try await Cluster.with(.withoutMoves) { cluster in
             let put = try await cluster.command("put", "greeting", "hello")
             #expect(put.status == 0 && !put.output.isEmpty, "\(put.errors)")

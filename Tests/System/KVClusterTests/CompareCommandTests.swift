@@ -118,7 +118,7 @@ import Testing
         #expect(result.errors.contains("kv backend verify --plugin \(library) --option 'fault=no sync'"))
     }
 
-    @Test func `a plugin that never opens ends the comparison`() async throws {
+    @Test func `the comparison fails if a plugin never opens`() async throws {
         let library = try await FlawedPlugin.compile(in: logs)
         let arguments = ["--backends", ",", "--plugin", library, "--option", "flawed.fault=never opens"]
         let result = try await compare(Self.quick + arguments)

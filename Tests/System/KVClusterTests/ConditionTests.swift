@@ -5,7 +5,7 @@ import Testing
 
 /// Conditions, counters, listings, raw bodies and expiry, through any node and the controller.
 @Suite struct ConditionTests {
-    @Test func `conditions hold whichever node is asked`() async throws {
+    @Test func `conditional requests are enforced on any node`() async throws {
         try await Cluster.with { cluster in
             let (one, two, through) = (cluster.node("worker1"), cluster.node("worker2"), cluster.controller)
             let created = try await one.put("c", "1", ["If-None-Match": "*"])
@@ -123,7 +123,7 @@ import Testing
         #expect(keys.count == 1 && keys[0]["expires_at"] == .null)
     }
 
-    @Test func `a listing pages through all partitions in the order of bytes`() async throws {
+    @Test func `a listing pages through all partitions in byte order`() async throws {
         var settings = ClusterSettings()
         settings.backends = ["file", "sqlite", "lmdb", "sqlite"]
         try await Cluster.with(settings) { cluster in

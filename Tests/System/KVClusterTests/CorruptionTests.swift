@@ -24,7 +24,7 @@ import Testing
     }
 
     @Test(arguments: ["file", "sqlite", "lmdb"])
-    func `a node whose data is corrupt keeps it aside, and gets everything from the others`(_ backend: String)
+    func `a node quarantines its corrupt data and resyncs from its peers`(_ backend: String)
         async throws
     {
         var settings = ClusterSettings.all(backend)
@@ -47,7 +47,7 @@ import Testing
         }
     }
 
-    @Test func `corrupt data stays where it is as long as the others don't have everything`() async throws {
+    @Test func `corrupt data is left in place until the peers are known to have all the data`() async throws {
         var settings = ClusterSettings.withoutMoves
         settings.failAfter = 500
         try await Cluster.with(settings) { cluster in
@@ -66,7 +66,7 @@ import Testing
         }
     }
 
-    @Test func `a node that is the only one says what is wrong, and touches nothing`() async throws {
+    @Test func `a single node reports corruption and leaves its data in place`() async throws {
         var settings = ClusterSettings()
         settings.backends = ["lmdb"]
         try await Cluster.with(settings) { cluster in

@@ -5,7 +5,7 @@ import Testing
 /// Disks that are full or read-only. Needs mounts, and therefore root on Linux.
 @Suite(.enabled("mounting a file system is not allowed here") { try await Mount.isPossible() })
 struct DiskTests {
-    @Test func `a read-only data directory is refused with the reason`() async throws {
+    @Test func `a read-only data directory is rejected with the reason`() async throws {
         var settings = ClusterSettings()
         settings.directories = ["worker1": "disk"]
         try await Cluster.with(settings, starting: false) { cluster in
@@ -20,7 +20,9 @@ struct DiskTests {
     }
 
     @Test(arguments: ["sqlite", "lmdb"])
-    func `a full disk costs no acknowledged write and passes when there is room again`(_ backend: String) async throws {
+    func `a node with a full disk loses no acknowledged write and recovers when space is freed`(_ backend: String)
+        async throws
+    {
         var settings = ClusterSettings.all(backend)
         settings.replaceAfter = 3_600_000
         settings.directories = ["worker1": "disk/data"]
@@ -65,7 +67,7 @@ struct DiskTests {
     }
 
     @Test(
-        "a node starts, reads and deletes without room or inodes, and goes on when there are some",
+        "a node starts, reads and deletes without free space or inodes, and later recovers",
         arguments: ["file", "sqlite", "lmdb"], ["room", "inodes"])
     func startsOnAFullDisk(_ backend: String, _ lack: String) async throws {
         var settings = ClusterSettings()
@@ -115,7 +117,7 @@ struct DiskTests {
         }
     }
 
-    @Test func `a new node on a full disk waits for room, and starts when there is some`() async throws {
+    @Test func `a new node on a full disk waits and starts when space is freed`() async throws {
         var settings = ClusterSettings()
         settings.directories = ["worker1": "disk/data"]
         try await Cluster.with(settings, starting: false) { cluster in
@@ -135,7 +137,8 @@ struct DiskTests {
     }
 
     @Test(
-        "the controller starts and decides without room or inodes", arguments: ["file", "sqlite", "lmdb"],
+        "the controller starts and accepts a drain without free space or inodes",
+        arguments: ["file", "sqlite", "lmdb"],
         ["room", "inodes"])
     func controllerStartsOnAFullDisk(_ backend: String, _ lack: String) async throws {
         var settings = ClusterSettings()
@@ -173,7 +176,8 @@ struct DiskTests {
     /// All nodes, or all but one, share a disk that gets nearly full. Writes that need space are rejected early, and
     /// deletes still work.
     @Test(arguments: [0, 1])
-    func `a nearly full disk refuses what grows, takes deletes, and recovers`(_ nodesWithSpace: Int) async throws {
+    func `a node with a nearly full disk rejects puts, accepts deletes and recovers`(_ nodesWithSpace: Int) async throws
+    {
         var settings = ClusterSettings.all("lmdb")
         settings.replaceAfter = 3_600_000
         for node in settings.nodes.dropLast(nodesWithSpace) {

@@ -19,7 +19,7 @@ import Testing
         #expect(again != nil && again == responded, "\(target): \(response.text)")
     }
 
-    @Test func `what servers answer is what its type holds`() async throws {
+    @Test func `server responses round-trip through their document types`() async throws {
         try await Cluster.with { cluster in
             let (controller, node) = (cluster.controller, cluster.node("worker1"))
             try compare(
@@ -40,7 +40,7 @@ import Testing
             try await compare(node, "/replicas?key=k", ReplicasDocument.self)
             try await compare(node, "/health", NodeHealthDocument.self)
             try await compare(node, "/version", VersionDocument.self)
-            try await compare(node, "/whoami", GrantDocument.self)
+            try await compare(node, "/whoami", PermissionsDocument.self)
             let operations = BatchDocument(
                 operations: [
                     .init(op: "get", key: "k"), .init(op: "get", key: "absent"),

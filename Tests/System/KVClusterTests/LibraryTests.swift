@@ -8,8 +8,7 @@ import Testing
 
 /// The `kv` command operates a cluster whose nodes run inside another program.
 @Suite struct LibraryTests {
-    @Test func `TLS, tokens, status, the console and backups work on nodes that were created from values`() async throws
-    {
+    @Test func `TLS, tokens, status, the console and backups work on nodes configured in code`() async throws {
         // These nodes share their threads with the other tests, so they must count among the running clusters.
         await ClusterSlots.shared.take()
         defer { Task { await ClusterSlots.shared.giveBack() } }

@@ -7,7 +7,7 @@ private let prlimit = "/usr/bin/prlimit"
 /// The operating system's per-process limits are reached, and then raised while the process runs.
 @Suite(.enabled(if: FileManager.default.isExecutableFile(atPath: prlimit))) struct LimitTests {
     @Test(arguments: ["file", "sqlite", "lmdb"])
-    func `files that may grow no longer are no failure`(_ backend: String) async throws {
+    func `a node rejects writes at the file size limit and recovers when it is lifted`(_ backend: String) async throws {
         var settings = ClusterSettings()
         settings.backends = [backend]
         settings.replication = #"{"replicas": 1, "write_quorum": 1, "read_quorum": 1}"#

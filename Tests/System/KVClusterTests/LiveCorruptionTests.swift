@@ -46,7 +46,7 @@ import Testing
         }
     }
 
-    @Test func `a node keeps its data while a peer is down, and remembers the finding after a crash`() async throws {
+    @Test func `a corrupt node keeps its data while a peer is down, and stays marked after a crash`() async throws {
         try await Cluster.with(settings("file")) { cluster in
             let log = await fill(cluster)
             await cluster.kill("worker3")

@@ -26,7 +26,7 @@ import Testing
         try text.write(toFile: marker, atomically: true, encoding: .utf8)
     }
 
-    @Test func `all processes change their backend at once, and compact while the cluster serves`() async throws {
+    @Test func `all processes change backend simultaneously, and nodes compact online`() async throws {
         try await Cluster.with(.all("file")) { cluster in
             let log = WriteLog()
             try await fill(cluster, log)
@@ -59,7 +59,7 @@ import Testing
         }
     }
 
-    @Test func `a backend that cannot be converted is filled from the other replicas while the cluster serves`()
+    @Test func `a backend that cannot be converted is rebuilt online from the other replicas`()
         async throws
     {
         try await Cluster.with(.all("file")) { cluster in
@@ -88,7 +88,7 @@ import Testing
     }
 
     /// A node must not discard data that the other replicas do not have.
-    @Test func `a backend exchanged while the other replicas are not complete waits`() async throws {
+    @Test func `replacing a backend waits until the other replicas are complete`() async throws {
         try await Cluster.with(.withoutMoves) { cluster in
             let log = WriteLog()
             try await fill(cluster, log)
@@ -112,7 +112,7 @@ import Testing
         }
     }
 
-    @Test func `a converted node goes on where it stopped`() async throws {
+    @Test func `a converted node rejoins without being rebuilt`() async throws {
         try await Cluster.with(.withoutMoves) { cluster in
             let log = WriteLog()
             try await fill(cluster, log)
@@ -137,7 +137,7 @@ import Testing
         }
     }
 
-    @Test func `a snapshot of a cluster is restored into one of another shape`() async throws {
+    @Test func `a snapshot is restored into a cluster with a different topology`() async throws {
         let (file, content) = (try TestDirectory(in: TestDirectory.buildDirectory), WriteLog())
         defer { file.remove() }
         let path = "\(file.path)/all.kvsnap"

@@ -35,7 +35,9 @@ import Testing
     }
 
     @Test(arguments: Recording.all, ["stopped", "killed"])
-    func `directories of a release are read, written and stay of their level`(recording: Recording, ending: String)
+    func `data directories of a release are readable and writable, and keep their level`(
+        recording: Recording, ending: String
+    )
         async throws
     {
         var settings = ClusterSettings.withoutMoves

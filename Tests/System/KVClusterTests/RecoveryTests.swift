@@ -4,7 +4,8 @@ import Testing
 
 /// Lost and restored data directories in a running cluster, and the commands that recover from that.
 @Suite struct RecoveryTests {
-    @Test func `a controller without its directory stops nobody, and learns the cluster from its nodes`() async throws {
+    @Test func `requests continue if the controller loses its directory, and it recovers from the nodes`() async throws
+    {
         try await Cluster.with { cluster in
             let log = WriteLog()
             for index in 0..<40 { #expect(await log.put("key-\(index)", "kept", to: cluster.node("worker1")) == 200) }
@@ -31,7 +32,7 @@ import Testing
         }
     }
 
-    @Test func `last night's copies of all machines are kept, and serve again when a person says so`() async throws {
+    @Test func `nodes all restored from old backups serve only after an operator accepts the loss`() async throws {
         var settings = ClusterSettings()
         settings.backends = ["file", "sqlite", "lmdb"]
         try await Cluster.with(settings) { cluster in
@@ -58,8 +59,8 @@ import Testing
             try await needsRecovery(cluster)
             #expect(try await cluster.node("worker1").get("/kv/key-1").status == 503)
 
-            let refused = try await cluster.command("recover", "--yes")
-            #expect(refused.status == 1 && refused.errors.contains("--accept-loss"), "\(refused.errors)")
+            let rejected = try await cluster.command("recover", "--yes")
+            #expect(rejected.status == 1 && rejected.errors.contains("--accept-loss"), "\(rejected.errors)")
             let done = try await cluster.command("recover", "--yes", "--accept-loss")
             #expect(done.status == 0, "\(done.output) \(done.errors)")
             try await cluster.healthy()
@@ -71,7 +72,7 @@ import Testing
     }
 
     /// One of several members is restored. It starts from scratch, and the backup's content is kept.
-    @Test func `a node that was put back alone gets everything from the others`() async throws {
+    @Test func `a node restored alone from a backup resyncs from its peers`() async throws {
         try await Cluster.with(.withoutMoves) { cluster in
             let log = WriteLog()
             let data = "\(cluster.directory)/data/worker1"

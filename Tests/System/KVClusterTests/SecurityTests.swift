@@ -4,7 +4,7 @@ import Testing
 
 /// A cluster with certificates and tokens, from the commands that docs/security.md shows.
 @Suite struct SecurityTests {
-    @Test func `a secured cluster serves who has a token, and nobody else`() async throws {
+    @Test func `a secured cluster serves only clients with a token`() async throws {
         var settings = ClusterSettings()
         settings.securityDirectory = "security"
         try await Cluster.with(settings, starting: false) { cluster in

@@ -4,7 +4,7 @@ import Testing
 
 /// Servers that cannot, or must not, start. Each reports the cause and the fix, and changes nothing.
 @Suite struct StartTests {
-    @Test func `a wrong configuration is refused as a whole, every problem with its place`() async throws {
+    @Test func `an invalid configuration is rejected with every problem and its location`() async throws {
         try await Cluster.with(starting: false) { cluster in
             let text = try String(contentsOfFile: cluster.configuration, encoding: .utf8)
                 .replacing("\"heartbeat_ms\"", with: "\"hartbeat_ms\"")
@@ -39,7 +39,7 @@ import Testing
         }
     }
 
-    @Test func `a port in use is named`() async throws {
+    @Test func `the error names a port that is in use`() async throws {
         try await Cluster.with(starting: false) { cluster in
             let ports = [
                 (cluster.addresses.controller, ["controller"]),
@@ -62,7 +62,7 @@ import Testing
         }
     }
 
-    @Test func `a corrupt controller's directory leads to the nodes, which know what was in it`() async throws {
+    @Test func `a controller with a corrupt directory exits and suggests kv recover`() async throws {
         try await Cluster.with(.withoutMoves) { cluster in
             #expect(await cluster.stop("controller") == 0)
             try Data("noise".utf8).write(to: URL(fileURLWithPath: "\(cluster.directory)/data/controller/.kv/backend"))
@@ -71,7 +71,7 @@ import Testing
         }
     }
 
-    @Test func `a data directory serves one process, one node, one backend and one cluster`() async throws {
+    @Test func `a data directory belongs to one process, one node, one backend and one cluster`() async throws {
         try await Cluster.with(.withoutMoves) { cluster in
             let log = WriteLog()
             for index in 0..<40 { #expect(await log.put("key-\(index)", "kept", to: cluster.node("worker1")) == 200) }

@@ -22,7 +22,7 @@ import Testing
         }
     }
 
-    @Test func `no request fails while all nodes are replaced one after the other`() async throws {
+    @Test func `no request fails during a rolling restart of all nodes`() async throws {
         var settings = ClusterSettings()
         settings.backends = ["file", "sqlite", "lmdb"]
         try await Cluster.with(settings) { cluster in
@@ -62,7 +62,7 @@ import Testing
     private func request(
         _ turn: Int, _ key: String, _ addresses: [HTTP], _ log: WriteLog, isRead: Bool
     ) async -> String? {
-        var refusals: [String] = []
+        var rejections: [String] = []
         if !isRead { log.begin(key, "\(turn)") }
         for attempt in 0..<3 {
             let server = addresses[(turn + attempt) % addresses.count]
@@ -74,7 +74,7 @@ import Testing
                     return nil
                 case 404 where isRead: return nil
                 case 503 where response.json["outcome"].string != "unknown":
-                    refusals.append("\(server.port): \(response.text)")
+                    rejections.append("\(server.port): \(response.text)")
                 default: return "\(isRead ? "GET" : "PUT") \(server.port): \(response.status) \(response.text)"
                 }
             } catch {
@@ -83,13 +83,13 @@ import Testing
                 guard "\(error)".contains(String(cString: strerror(ECONNREFUSED))) else {
                     return "\(isRead ? "GET" : "PUT") \(server.port): \(error)"
                 }
-                refusals.append("\(error)")
+                rejections.append("\(error)")
             }
         }
-        return "refused by three: \(refusals.joined(separator: ", "))"
+        return "refused by three: \(rejections.joined(separator: ", "))"
     }
 
-    @Test func `a second signal ends a process that waits for its clients`() async throws {
+    @Test func `a second signal terminates a process that is waiting for its clients`() async throws {
         var settings = ClusterSettings()
         settings.backends = ["file"]
         try await Cluster.with(settings) { cluster in

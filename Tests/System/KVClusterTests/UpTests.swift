@@ -5,7 +5,7 @@ import Testing
 
 /// `kv up`: a whole cluster from one command.
 @Suite struct UpTests {
-    @Test func `kv up starts everything, restarts what dies, and stops cleanly with its data kept`() async throws {
+    @Test func `kv up starts all processes, restarts crashed ones, and stops cleanly without data loss`() async throws {
         try await Cluster.with(starting: false) { cluster in
             let up = try start(cluster)
             do {
@@ -28,7 +28,7 @@ import Testing
         }
     }
 
-    @Test func `kv up ends with the reason when a process can't start`() async throws {
+    @Test func `kv up exits with the reason when a process can't start`() async throws {
         try await Cluster.with(starting: false) { cluster in
             let holder = try #require(Listener(cluster.addresses.listen[2]))
             defer { holder.close() }

@@ -22,7 +22,7 @@ import Testing
         return result
     }
 
-    @Test func `a sound plugin passes, whatever the user's variables are`() async throws {
+    @Test func `a correct plugin passes regardless of the user's environment variables`() async throws {
         let library = try await FlawedPlugin.compile(in: logs)
         let variables = [
             "KV_NODE_BACKEND_TYPE": "memory", "KV_NODE_NAME": "other", "KV_CA": logs.path + "/absent", "KV_TYPO": "1",

@@ -40,7 +40,7 @@ import Testing
 
     /// Every key is written and read through the remaining nodes. The time until the last key works is the delay that a
     /// user would see. The test's bound allows for a busy machine, and the measured time is printed.
-    @Test func `a killed node is survived, replaced and catches up`() async throws {
+    @Test func `the cluster survives a killed node and replaces its replicas, and the node catches up`() async throws {
         try await Cluster.with { cluster in
             let log = WriteLog()
             let keys = (0..<96).map { "key-\($0)" }

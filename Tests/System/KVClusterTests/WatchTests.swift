@@ -3,7 +3,7 @@ import Testing
 
 /// `kv watch` through the controller, while nodes fail.
 @Suite struct WatchTests {
-    @Test func `a watch misses nothing without a word while one node after the other is killed`() async throws {
+    @Test func `a watch never misses events silently while nodes are killed one at a time`() async throws {
         try await Cluster.with(.withoutMoves) { cluster in
             #expect(try await cluster.command("put", "watched/old", "before").status == 0)
             let url = "http://127.0.0.1:\(cluster.addresses.controller)"

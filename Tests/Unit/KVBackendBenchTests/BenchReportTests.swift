@@ -11,7 +11,7 @@ import Testing
     /// Three contenders, one with a hostile name, in every cell of two sizes; rates are chosen, not measured.
     private static func report() throws -> BenchReport {
         var plan = BenchPlan()
-        (plan.sizes, plan.rounds) = ([16, 1024], 3)
+        (plan.valueSizes, plan.rounds) = ([16, 1024], 3)
         let open: @Sendable (String) throws(StorageError) -> any BenchTarget = { _ throws(StorageError) in
             throw StorageError(.unsupported, "never opened")
         }
@@ -21,9 +21,9 @@ import Testing
             BenchContender(name: "<b>&\"", baseline: "raw", summary: "hostile\u{7}", open: open),
         ]
         var report = BenchReport(plan: plan, contenders: contenders, machine: [("system", "test <1>")])
-        for size in plan.sizes {
+        for size in plan.valueSizes {
             for mix in plan.mixes {
-                for writers in plan.writers {
+                for writers in plan.writerCounts {
                     for round in 1...3 {
                         for (number, contender) in contenders.enumerated() {
                             var result = BenchResult()
@@ -32,7 +32,7 @@ import Testing
                             result.cpuSeconds = result.seconds / 2
                             result.latency.record(UInt64(1000 * round), count: 1000)
                             if mix == .load { (result.bytesStored, result.bytesWritten) = (100, 250) }
-                            report.add(result, BenchCell(size: size, mix: mix, writers: writers), contender.name)
+                            report.add(result, BenchCell(valueBytes: size, mix: mix, writers: writers), contender.name)
                         }
                     }
                 }
@@ -41,7 +41,7 @@ import Testing
         return report
     }
 
-    @Test("medians, spreads and ratios are those of the rounds")
+    @Test("medians, spreads and ratios are computed from the rounds")
     func metrics() throws {
         let report = try BenchReportTests.report()
         let rows = report.rows(of: report.cells[0])
@@ -50,21 +50,21 @@ import Testing
         #expect(rows[2].rate.median == 2000.0 / 3)
         #expect(report.timeRatio(rows[0])?.median == 0.5)
         #expect(report.timeRatio(rows[2])?.median == 1.5)
-        #expect(report.processorRatio(rows[0])?.median == 0.5)
+        #expect(report.cpuRatio(rows[0])?.median == 0.5)
         #expect(report.timeRatio(rows[1]) == nil)
-        #expect(rows[0].writtenPerByte == 2.5)
+        #expect(rows[0].writeAmplification == 2.5)
         #expect(rows[0].latency.count == 3000)
         #expect(BenchSpread([4, 1, 2, 3]).median == 2.5)
     }
 
-    @Test("what was not measured is not given")
+    @Test("unmeasured values are reported as not available")
     func missing() throws {
         let report = try BenchReportTests.report()
         let read = try #require(report.cells.first { $0.mix == .read })
         let row = try #require(report.rows(of: read).first)
-        #expect(row.writtenPerByte == nil)
+        #expect(row.writeAmplification == nil)
         #expect(row.bytesOnDisk == nil)
-        #expect(row.ownMemory == nil)
+        #expect(row.privateMemoryGrowth == nil)
         #expect(report.text.contains("n/a"))
     }
 
@@ -87,7 +87,7 @@ import Testing
         #expect(latency.keys.sorted() == ["max", "p50", "p95", "p99", "p99.9"])
     }
 
-    @Test("the page is well-formed, needs nothing from elsewhere and has every cell")
+    @Test("the HTML report is well-formed, self-contained and has every cell")
     func html() throws {
         let report = try BenchReportTests.report()
         let html = report.html
@@ -106,11 +106,13 @@ import Testing
         #expect(html.components(separatedBy: "<td>engine</td>").count - 1 == report.cells.count)
     }
 
-    @Test("disk space is reported per stored key, with a pointer to the command for choosing")
+    @Test("disk space is reported per stored key, with a pointer to kv backend compare")
     func bytesPerKey() throws {
         let directory = try TestDirectory()
         var plan = BenchRunnerTests.tinyPlan
-        (plan.mixes, plan.sizes, plan.writers, plan.rounds, plan.operations) = ([.load], [100], [8], 1, 16)
+        (plan.mixes, plan.valueSizes, plan.writerCounts, plan.rounds, plan.maximumOperationsPerCell) = (
+            [.load], [100], [8], 1, 16
+        )
         let contender = BenchContender(backend: try BackendRegistry.factory(type: "file"), baseline: nil)
         let report = try BenchRunner(plan, [contender], directory: directory.path).run()
         let result = try JSON(Array(report.json()))["results"].list[0]
@@ -120,7 +122,7 @@ import Testing
         #expect(report.html.contains("kv backend compare"))
     }
 
-    @Test("the text has a table for each size and mix")
+    @Test("the text report has a table for each size and mix")
     func text() throws {
         let text = try BenchReportTests.report().text
         for size in [16, 1024] {

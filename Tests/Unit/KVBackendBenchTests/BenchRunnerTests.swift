@@ -20,8 +20,8 @@ import Testing
 
     static var tinyPlan: BenchPlan {
         var plan = BenchPlan()
-        (plan.sizes, plan.writers, plan.rounds, plan.keys) = ([0, 100], [1, 8], 2, 200)
-        (plan.seconds, plan.operations) = (10, 40)
+        (plan.valueSizes, plan.writerCounts, plan.rounds, plan.maximumKeyCount) = ([0, 100], [1, 8], 2, 200)
+        (plan.secondsPerCell, plan.maximumOperationsPerCell) = (10, 40)
         return plan
     }
 
@@ -74,7 +74,7 @@ import Testing
             try target.close()
             let other = try reader.open(directory.path)
             do {
-                let handle = try other.reader()
+                let handle = try other.makeReader()
                 for index in keys.keys.indices {
                     let found = try handle.record(keys.partitions[index], keys.keys[index])
                     #expect(found == (index == 7 ? nil : expected[index]), "\(writer.name), \(reader.name): \(index)")
@@ -84,13 +84,13 @@ import Testing
         }
     }
 
-    @Test("a contender that loses writes is found out")
+    @Test("a contender that loses writes is detected")
     func lossy() throws {
         let directory = try TestDirectory()
         let backend = try BackendRegistry.factory(type: "memory")
         let lossy = BenchContender(name: "lossy", baseline: nil, summary: "forgets every tenth batch") {
             path throws(StorageError) in
-            try LossyTarget(backend.open(BackendContext(path: path, partitions: BenchKeys.partitions)))
+            try LossyTarget(backend.open(BackendContext(path: path, partitions: BenchKeys.partitionCount)))
         }
         var plan = BenchRunnerTests.tinyPlan
         plan.mixes = [.load, .overwrite]
@@ -99,7 +99,7 @@ import Testing
         #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path) == [])
     }
 
-    @Test("a store that can't be made anew is closed once, and every directory removed")
+    @Test("a store that can't be recreated is closed once, and every directory is removed")
     func opensOnce() throws {
         let directory = try TestDirectory()
         let counts = TargetCounts()
@@ -124,7 +124,7 @@ import Testing
         #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path) == [])
     }
 
-    @Test("every store is closed and every directory removed, although the first can't be closed")
+    @Test("every store is closed and every directory removed even if the first close fails")
     func failsToClose() throws {
         let directory = try TestDirectory()
         let counts = [TargetCounts(), TargetCounts()]
@@ -142,13 +142,13 @@ import Testing
 
     private static func memory(_ path: String) throws(StorageError) -> any StorageBackend {
         try BackendRegistry.factory(type: "memory").open(
-            BackendContext(path: path, partitions: BenchKeys.partitions))
+            BackendContext(path: path, partitions: BenchKeys.partitionCount))
     }
 
     /// The error with which a comparison of one load fails.
     private func failure(_ contenders: [BenchContender], _ directory: TestDirectory) throws -> StorageError? {
         var plan = BenchRunnerTests.tinyPlan
-        (plan.mixes, plan.sizes, plan.writers, plan.rounds) = ([.load], [10], [1], 1)
+        (plan.mixes, plan.valueSizes, plan.writerCounts, plan.rounds) = ([.load], [10], [1], 1)
         let runner = try BenchRunner(plan, contenders, directory: directory.path)
         return #expect(throws: StorageError.self) { try runner.run() }
     }
@@ -170,16 +170,16 @@ import Testing
         }
     }
 
-    @Test("plans outside their limits are refused")
+    @Test("plans outside their limits are rejected")
     func limits() throws {
         let contenders = try BenchRunnerTests.contenders("file")
         var plans = [BenchPlan](repeating: BenchPlan(), count: 6)
         plans[0].mixes = []
-        plans[1].sizes = [-1]
-        plans[2].writers = [0]
-        plans[3].seconds = 0
+        plans[1].valueSizes = [-1]
+        plans[2].writerCounts = [0]
+        plans[3].secondsPerCell = 0
         plans[4].rounds = 0
-        plans[5].sizes = [16, 16]
+        plans[5].valueSizes = [16, 16]
         for plan in plans {
             #expect(throws: StorageError.self) { try BenchRunner(plan, contenders, directory: "/tmp") }
         }
@@ -207,7 +207,7 @@ private final class CountingTarget: BenchTarget {
     }
 
     func apply(_ batch: [StorageOperation]) throws(StorageError) { try backend.apply(batch) }
-    func reader() throws(StorageError) -> any BenchReader { LossyReader(backend) }
+    func makeReader() throws(StorageError) -> any BenchReader { LossyReader(backend) }
     func prepareScans() throws(StorageError) {}
 
     func close() throws(StorageError) {
@@ -227,7 +227,7 @@ private final class LossyTarget: BenchTarget {
         if batches.add(1, ordering: .relaxed).newValue % 10 != 0 { try backend.apply(batch) }
     }
 
-    func reader() throws(StorageError) -> any BenchReader { LossyReader(backend) }
+    func makeReader() throws(StorageError) -> any BenchReader { LossyReader(backend) }
     func prepareScans() throws(StorageError) {}
     func close() throws(StorageError) { try backend.close() }
 }

@@ -25,7 +25,7 @@ import Testing
 
     @Test func `a sample keeps to its byte limit without favouring small values or early keys`() throws {
         let data = try sample(0..<10_000, keys: 10_000, bytes: 100_000)
-        #expect(98_900...100_000 ~= data.bytes)
+        #expect(98_900...100_000 ~= data.totalBytes)
         let sampled = entries(data)
         #expect(0.07...0.13 ~= Double(sampled.values.count { $0.count == 1000 }) / Double(data.count))
         let late = sampled.keys.count { Int($0.description.dropFirst()) ?? 0 >= 5000 }
@@ -61,7 +61,7 @@ import Testing
         #expect(try CompareData(sizes: [1 << 20], keys: nil).count == 128)
     }
 
-    @Test func `every backend ends with the same records`() throws {
+    @Test func `every backend ends up with the same records`() throws {
         var plan = ComparePlan()
         (plan.rounds, plan.readSeconds) = (1, 0.001)
         let data = try CompareData(sizes: [10, 300], keys: 40)
@@ -71,16 +71,16 @@ import Testing
             let store = CompareStore(factory, path: scratch.path, plan: plan, data: data)
             let steps: [CompareStep] = [.probe, .load, .round(0), .delete]
             #expect(try Set(steps.flatMap { try store.run($0).keys }) == Set(CompareMetric.allCases))
-            let backend = try factory.open(BackendContext(path: scratch.path, partitions: BenchKeys.partitions))
+            let backend = try factory.open(BackendContext(path: scratch.path, partitions: BenchKeys.partitionCount))
             let keys = (0..<data.count).map { data.entry($0).key }
-            let records = try keys.compactMap { try backend.read($0.partition(of: BenchKeys.partitions), $0) }
+            let records = try keys.compactMap { try backend.read($0.partition(of: BenchKeys.partitionCount), $0) }
             try backend.close()
             return records
         }
         #expect(contents.allSatisfy { $0.count == 4 && $0 == contents[0] })
     }
 
-    @Test func `data that cannot fit is rejected before the work`() throws {
+    @Test func `data that cannot fit is rejected before the comparison starts`() throws {
         let scratch = try TestDirectory()
         let directory = try CompareDirectory(scratch.path)
         let lmdb = CompareCandidate(name: "lmdb", type: "lmdb")

@@ -14,16 +14,16 @@ import Testing
         return CompareRanking.best(at: metric, among: rows).compactMap { Int($0.candidate.name) }
     }
 
-    @Test func `a consistent lead wins although the machine drifts by more than the lead`() {
+    @Test func `a consistent advantage wins even if the machine's speed drifts by more than that`() {
         let drift = [100.0, 200, 60, 150, 90]
         #expect(best(.reads, drift, drift.map { $0 * 1.3 }) == [1])
     }
 
-    @Test func `a consistent but small lead is a tie`() {
+    @Test func `a consistent but small advantage is a tie`() {
         #expect(best(.reads, [100, 100, 100], [120, 120, 120]) == [0, 1])
     }
 
-    @Test func `a large but inconsistent lead is a tie`() {
+    @Test func `a large but inconsistent advantage is a tie`() {
         #expect(best(.writes, [100, 100, 100, 100, 100], [300, 300, 300, 90, 90]) == [0, 1])
     }
 
@@ -37,7 +37,7 @@ import Testing
         #expect(CompareRanking.noiseWarning([row("a", [.mixed: [100, 130, 10, 40, 100]])]) != nil)
     }
 
-    @Test func `costs are better when lower`() {
+    @Test func `lower is better for cost metrics`() {
         #expect(best(.bytesPerKey, [4100], [150], [160], [262]) == [1, 2])
         #expect(best(.readLatency, [900, 900, 900], [4000, 4000, 4000]) == [0])
     }
@@ -54,16 +54,16 @@ import Testing
         for durability in [plugin.durability, .failed("lost"), .notDurable, .notChecked("no ptrace")] {
             plugin.durability = durability
             #expect(CompareRanking.best(at: .mixed, among: [plugin, slow]).map(\.candidate.name) == ["slow"])
-            #expect(CompareRanking.choice(among: [plugin, slow], readPercent: 90)?.row.candidate.name == "slow")
-            #expect(CompareRanking.choice(among: [plugin], readPercent: 90) == nil)
+            #expect(CompareRanking.recommend(among: [plugin, slow], readPercent: 90)?.row.candidate.name == "slow")
+            #expect(CompareRanking.recommend(among: [plugin], readPercent: 90) == nil)
         }
         plugin.durability = .passed
-        #expect(CompareRanking.choice(among: [plugin, slow], readPercent: 90)?.row.candidate.name == "fast")
+        #expect(CompareRanking.recommend(among: [plugin, slow], readPercent: 90)?.row.candidate.name == "fast")
     }
 
     @Test func `the mixed workload decides the choice, and ties are broken in order`() {
         func choice(_ readPercent: Int, _ rows: CompareRow...) -> String? {
-            CompareRanking.choice(among: rows, readPercent: readPercent).map {
+            CompareRanking.recommend(among: rows, readPercent: readPercent).map {
                 "\($0.row.candidate.name) \($0.tieBreak?.rawValue ?? "-")"
             }
         }

@@ -107,7 +107,7 @@ import Testing
 
     @Test func `without a durable backend there is no recommendation or configuration`() throws {
         let report = try report(plugin: .notChecked("no ptrace"), rows: 1..<2)
-        #expect(report.choice == nil && !report.svg.contains(#"class="best""#))
+        #expect(report.recommendedBackend == nil && !report.svg.contains(#"class="best""#))
         for document in [report.text, report.html] {
             #expect(document.contains("No backend is recommended") && !document.contains("data/worker1"))
         }
@@ -115,7 +115,7 @@ import Testing
         #expect(json["recommended"] == .null && json["best"]["reads_per_second"] == .list([]))
     }
 
-    @Test func `the page opens with the chart, and both are well-formed`() throws {
+    @Test func `the HTML report starts with the chart, and both are well-formed`() throws {
         let report = try report()
         let page = report.html.replacing("<!doctype html>", with: "").replacing(#/<meta [^>]*>/#, with: "")
         for document in [page, report.svg] {

@@ -4,7 +4,7 @@ import KVProtocols
 import Testing
 
 @Suite struct LatencyHistogramTests {
-    @Test("percentiles are those of the sorted durations, at most 1 % above", arguments: [1, 2, 3, 4] as [UInt64])
+    @Test("percentiles are at most 1% above the exact values", arguments: [1, 2, 3, 4] as [UInt64])
     func percentiles(seed: UInt64) {
         var numbers = SplitMix64(seed: seed)
         // Over many doublings: from nanoseconds to an hour.
@@ -19,7 +19,7 @@ import Testing
             let found = histogram.percentile(fraction)
             #expect(found >= exact && Double(found) <= Double(exact) * 1.01, "seed \(seed), \(fraction)")
         }
-        #expect(histogram.longest == sorted.last)
+        #expect(histogram.maximum == sorted.last)
         #expect(histogram.count == 5000)
     }
 
@@ -33,7 +33,7 @@ import Testing
         }
     }
 
-    @Test("a duration recorded for many operations counts that often")
+    @Test("a duration recorded for many operations is weighted by their count")
     func weights() {
         var histogram = LatencyHistogram()
         histogram.record(10, count: 99)
@@ -42,7 +42,7 @@ import Testing
         #expect(histogram.percentile(0.991) == 1000)
     }
 
-    @Test("adding two is recording into one")
+    @Test("merging two histograms equals recording into one")
     func addition() {
         var first = LatencyHistogram()
         var second = LatencyHistogram()
@@ -55,12 +55,12 @@ import Testing
         #expect(first == both)
     }
 
-    @Test("durations beyond the last bucket keep the longest exact; an empty histogram says 0")
+    @Test("the maximum stays exact beyond the last bucket, and an empty histogram returns 0")
     func edges() {
         #expect(LatencyHistogram().percentile(0.5) == 0)
         var histogram = LatencyHistogram()
         histogram.record(.max)
-        #expect(histogram.longest == .max)
+        #expect(histogram.maximum == .max)
         #expect(histogram.percentile(1) < 1 << 43)
     }
 }

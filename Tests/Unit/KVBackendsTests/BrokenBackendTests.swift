@@ -38,7 +38,7 @@ import Testing
         }
     }
 
-    @Test("each fault is caught by the case that is there for it", arguments: cases)
+    @Test("each fault is caught by the case designed for it", arguments: cases)
     func broken(fault: BrokenBackend.Fault, name: String) throws {
         let suite = try suite(fault)
         let test = try first(name)
@@ -52,7 +52,7 @@ import Testing
         #expect(covered.union([.none]) == Set(BrokenBackend.Fault.allCases))
     }
 
-    @Test("a read that throws is told from one that waits")
+    @Test("a read that throws is distinguished from one that blocks")
     func reader() throws {
         let suite = try suite(.rejectsReadersMeanwhile)
         let test = try first("reads go on while")
@@ -60,13 +60,13 @@ import Testing
         #expect(failure?.message.contains("a batch is being written") == true, "\(String(describing: failure))")
     }
 
-    @Test("a case that could judge nothing says so instead of passing")
+    @Test("a case that could check nothing is reported as skipped, not passed")
     func nothingToJudge() throws {
         let outcome = try suite(.neverSyncs).run(first("what a killed process left"))
         #expect(outcome == .skipped("the backend made no sync call that could be interrupted"))
     }
 
-    @Test("a worker that never begins is ended, and what it lacks is said")
+    @Test("a worker that never starts times out, and the error names the missing call")
     func silentWorker() throws {
         var worker = ConformanceWorker(executable: "/bin/sh", arguments: ["-c", "exec cat"])
         worker.startTimeoutSeconds = 1
@@ -78,7 +78,7 @@ import Testing
         }
     }
 
-    @Test("without a worker its cases are skipped with a reason")
+    @Test("cases that need a worker are skipped with a reason if there is none")
     func noWorker() throws {
         let outcome = try ConformanceSuite(BrokenBackend.factory(.none)).run(first("after a power cut"))
         guard case .skipped(let reason) = outcome else {

@@ -99,7 +99,7 @@ private struct CheckingStore: ByteStore {
     }
 
     @Test(arguments: ConformanceSuite.cases.filter { [.nothing, .durability].contains($0.need) })
-    func `the adapter passes the suite and keeps its promises`(test: ConformanceCase) throws {
+    func `the adapter passes the suite and upholds its guarantees`(test: ConformanceCase) throws {
         #expect(try ConformanceSuite(CheckingStore.factory).run(test) == .passed)
     }
 
@@ -109,7 +109,7 @@ private struct CheckingStore: ByteStore {
         #expect(code { _ = try open(["size": .integer(10)]) } == .invalid)
     }
 
-    @Test func `a full disk is temporary, and any other error of a write poisons`() throws {
+    @Test func `a full disk is a temporary error, and any other write error poisons the backend`() throws {
         let backend = try open()
         try content.failure.withLock { $0 = StorageError(.full, "no space") }
         #expect(code { try backend.put(key, [1]) } == .full)
@@ -119,7 +119,7 @@ private struct CheckingStore: ByteStore {
         #expect(code { _ = try backend.value(key) } == .poisoned)
     }
 
-    @Test func `a failed read poisons nothing, even if a batch has made it`() throws {
+    @Test func `a failed read does not poison the backend, even during a batch`() throws {
         let backend = try open()
         let calls: [() throws -> Void] = [
             { try backend.put(key, [1]) }, { _ = try backend.value(key) }, { _ = try backend.metadata(.node, "m") },
@@ -143,7 +143,7 @@ private struct CheckingStore: ByteStore {
         #expect(try backend.statistics().keys == 1)
     }
 
-    @Test func `the count is exact, also after its own corruption`() throws {
+    @Test func `the key count is exact, even after the stored count is corrupted`() throws {
         var (backend, history) = (try open(), RandomHistory(seed: 1, partitions: 8))
         for round in 1...30 {
             try backend.apply(history.nextBatch())
@@ -156,7 +156,7 @@ private struct CheckingStore: ByteStore {
         }
     }
 
-    @Test func `the stored form is stable`() throws {
+    @Test func `the storage format is stable`() throws {
         let record = Record(key: key, version: .zero, value: [7])
         try open().apply([.put(PartitionID(5), key, record), .metadata(.node, "m", [8])])
         let entries = try content.entries.withLock { $0 }

@@ -12,14 +12,14 @@ import Testing
         FaultPoint(number: number, phase: .begin(1), callDescription: callDescription)
     }
 
-    @Test("as many points as there may be are all chosen")
+    @Test("all fault points are sampled if they fit within the limit")
     func fewPoints() {
         let points = (0..<5).map { point($0, "fsync ./log") }
         #expect(FaultPoint.sample(of: points, atMost: 5, seed: 1).map(\.number) == [0, 1, 2, 3, 4])
     }
 
     @Test(
-        "of many points the rare ones are chosen too, in their order, each once",
+        "a sample of many fault points includes the rare ones, in order and without duplicates",
         arguments: 1...20 as ClosedRange<UInt64>)
     func rarePoints(seed: UInt64) {
         var points = (0..<200).map { point($0, "pwrite ./values/\($0)") }
@@ -33,7 +33,7 @@ import Testing
         #expect(chosen == FaultPoint.sample(of: points, atMost: 16, seed: seed).map(\.number))
     }
 
-    @Test("points are alike when call, directory and the end of the name are")
+    @Test("fault points are similar if their call, directory and file suffix match")
     func similarityKey() {
         let first = point(0, "openat ./keys/a-1.new").similarityKey
         #expect(point(1, "openat ./keys/b.new").similarityKey == first)
@@ -42,7 +42,7 @@ import Testing
         }
     }
 
-    @Test("an exchange of two names happens as a whole or not, and a sync of either directory makes it stay")
+    @Test("an exchange of two names is atomic, and syncing either directory makes it durable")
     func exchange() {
         var trace = DiskTrace()
         trace.events = [
@@ -54,8 +54,8 @@ import Testing
         ]
         for object in 1...4 { trace.paths[object] = "\(object)" }
         let model = CrashModel(trace)
-        func files(_ count: Int, without lostOutOfOrder: Set<Int> = []) -> [String: DiskObject] {
-            let files = model.tree(names: count, without: lostOutOfOrder).files
+        func files(_ count: Int, without lostOutOfOrder: Set<Int> = []) -> [String: DiskObjectID] {
+            let files = model.tree(afterEntryChanges: count, without: lostOutOfOrder).files
             return Dictionary(uniqueKeysWithValues: files.map { ($0.path, $0.file) })
         }
         #expect(files(4) == ["keys/k": 3, "new/1": 4])
@@ -67,15 +67,15 @@ import Testing
         #expect(model.entryChangeCounts(at: 7) == 5...5)
     }
 
-    @Test("RocksDB is not opened while what is in its directory can't be listed, which is synced first", .needsExamples)
+    @Test("RocksDB fails to open if its directory can't be listed for the initial sync", .needsExamples)
     func unlisted() throws {
         let subject = try #require(TestedBackend.named("plugin:rocksdb"), "see `PluginLibraryTests.examples`")
         let worker = try #require(ConformanceWorker.forTests, "the worker was not built")
         let suite = try subject.suite(worker: worker)
-        func play(_ target: Int?) throws -> (points: [FaultPoint], marks: [Mark]) {
+        func play(_ target: Int?) throws -> (points: [FaultPoint], marks: [ProgressMark]) {
             let scratch = try ScratchDirectory.inMemory(for: suite)
-            let directory = try scratch.empty("store")
-            let observer = FaultObserver(try suite.recorder(of: directory), .failedRead, target: target)
+            let directory = try scratch.makeEmptySubdirectory("store")
+            let observer = FaultObserver(try suite.makeRecorder(for: directory), .failedRead, target: target)
             let job = suite.job(.faults, in: directory)
             let marks = try TracedRun.run(suite.worker, job, scratch: "\(scratch.path)/worker", observer)
             return (observer.points, marks)
@@ -86,7 +86,7 @@ import Testing
     }
 
     #if SQLite
-    @Test("a directory that can't be listed is not taken for an empty one, which may change its type")
+    @Test("a directory that can't be listed is not treated as empty, and keeps its backend type")
     func unlistedType() throws {
         let directory = try TestDirectory()
         let file = try #require(TestedBackend.named("file")).open(directory)
@@ -94,12 +94,12 @@ import Testing
         try file.close()
         let worker = try #require(ConformanceWorker.forTests, "the worker was not built")
         let suite = try #require(TestedBackend.named("sqlite")).suite(worker: worker)
-        for (target, refusal) in [(nil, "foreign"), (0, "io")] as [(Int?, String)] {
+        for (target, rejection) in [(nil, "foreign"), (0, "io")] as [(Int?, String)] {
             let scratch = try ScratchDirectory.inMemory(for: suite)
-            let recorder = ListingObserver(try suite.recorder(of: directory.path), target: target)
+            let recorder = ListingObserver(try suite.makeRecorder(for: directory.path), target: target)
             let marks = try TracedRun.run(
                 suite.worker, suite.job(.inspection, in: directory.path), scratch: "\(scratch.path)/worker", recorder)
-            #expect(marks.contains(.note("rejected: \(refusal)")), "\(marks)")
+            #expect(marks.contains(.note("rejected: \(rejection)")), "\(marks)")
             #expect(try FolderMarker.type(of: directory.path) == "file")
         }
     }
@@ -136,7 +136,7 @@ import Testing
         }
 
         func observer(target: Int?) throws -> KillObserver {
-            KillObserver(try DiskRecorder(directory: scratch.path, rebuildable: []), target: target)
+            KillObserver(try DiskRecorder(directory: scratch.path, rebuildableSuffixes: []), targetSyncNumber: target)
         }
 
         func call(_ kind: CallKind, by thread: pid_t? = nil) -> SystemCall {
@@ -145,29 +145,29 @@ import Testing
         }
     }
 
-    @Test("a worker is killed at the sync that is meant, and all that it did before is known")
+    @Test("a worker is killed at the target sync, with a complete trace of its earlier calls")
     func killed() throws {
         let calls = try Calls()
         defer { close(calls.descriptor) }
         let observer = try calls.observer(target: 1)
         #expect(observer.willEnter(calls.call(.fsync)) == .none)
         observer.didLeave(calls.call(.fsync), result: 0)
-        #expect(observer.events == [0: 0])
+        #expect(observer.syncEventIndexes == [0: 0])
         // Another thread's completed calls, and its reads, do not leave a gap in the record.
         _ = observer.willEnter(calls.call(.rename, by: 1))
         observer.didLeave(calls.call(.rename, by: 1), result: -2)
         _ = observer.willEnter(calls.call(.pread, by: 1))
         #expect(!observer.hasKilled)
         #expect(observer.willEnter(calls.call(.fdatasync)) == .kill)
-        #expect(observer.hasKilled && observer.isComplete)
+        #expect(observer.hasKilled && observer.isTraceComplete)
         // The dying process gets no further sync.
         #expect(observer.willEnter(calls.call(.fsync)) == .none)
         observer.didLeave(calls.call(.fsync), result: 0)
-        #expect(observer.events == [0: 0])
+        #expect(observer.syncEventIndexes == [0: 0])
     }
 
     @Test(
-        "amid a change of another thread nobody knows what the killed process did",
+        "the trace is incomplete if the process is killed during another thread's change",
         arguments: [CallKind.write, .rename])
     func incomplete(kind: CallKind) throws {
         let calls = try Calls()
@@ -175,6 +175,6 @@ import Testing
         let observer = try calls.observer(target: 0)
         _ = observer.willEnter(calls.call(kind, by: 1))
         #expect(observer.willEnter(calls.call(.fsync)) == .kill)
-        #expect(observer.hasKilled && !observer.isComplete)
+        #expect(observer.hasKilled && !observer.isTraceComplete)
     }
 }

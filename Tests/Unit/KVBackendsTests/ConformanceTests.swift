@@ -44,12 +44,12 @@ import Testing
         for test in ConformanceSuite.cases where test.name.hasPrefix("a random history") { try suite.run(test) }
     }
 
-    @Test("names of cases are unique")
+    @Test("case names are unique")
     func names() {
         #expect(Set(ConformanceSuite.cases.map(\.name)).count == ConformanceSuite.cases.count)
     }
 
-    @Test("all backends give the same answers to the same history", arguments: [1, 2, 3] as [UInt64])
+    @Test("all backends return the same results for the same history", arguments: [1, 2, 3] as [UInt64])
     func comparison(seed: UInt64) throws {
         let directories = try TestedBackend.all.map { _ in try TestDirectory() }
         var backends = try zip(TestedBackend.all, directories).map { try $0.open($1) }
@@ -83,7 +83,7 @@ import Testing
         for backend in backends { try backend.close() }
     }
 
-    @Test("all backends tell the same versions and metadata after the same history", arguments: [4, 5] as [UInt64])
+    @Test("all backends return the same versions and metadata after the same history", arguments: [4, 5] as [UInt64])
     func points(seed: UInt64) throws {
         let directories = try TestedBackend.all.map { _ in try TestDirectory() }
         let backends = try zip(TestedBackend.all, directories).map { try $0.open($1) }
@@ -109,7 +109,7 @@ import Testing
         for backend in backends { try backend.close() }
     }
 
-    @Test("the suite catches a backend that forgets, mixes up or invents")
+    @Test("the suite catches a backend that loses, mixes up or fabricates data")
     func brokenBackends() throws {
         for fault in FaultyBackend.Fault.allCases {
             let factory = BackendFactory(type: "faulty", summary: "") { context throws(StorageError) in

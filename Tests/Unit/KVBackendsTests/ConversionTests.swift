@@ -122,7 +122,7 @@ import Testing
         ).run(nodeNames: { _ in ["note", "absent"] }, report: { _ in })
     }
 
-    @Test("everything is carried over between any two backends", arguments: pairs)
+    @Test("all data is converted between any two backends", arguments: pairs)
     func carriedOver(from: TestedBackend, to: TestedBackend) throws {
         let (old, new) = (try TestDirectory(), try TestDirectory())
         try fill(from, old)
@@ -136,7 +136,7 @@ import Testing
         #expect(code { _ = try convert(place(from, old), place(to, new)) } == .foreign)
     }
 
-    @Test("interrupted after any batch, the next call goes on", arguments: TestedBackend.durable)
+    @Test("a conversion interrupted after any batch resumes on the next call", arguments: TestedBackend.durable)
     func interrupted(to: TestedBackend) throws {
         let from = try #require(TestedBackend.durable.first { $0.factory.type != to.factory.type })
         let (old, new) = (try TestDirectory(), try TestDirectory())
@@ -179,7 +179,7 @@ import Testing
     }
 
     @Test(
-        "a corrupt record stops the conversion, and the old directory stays the node's",
+        "a corrupt record stops the conversion, and the node keeps its old directory",
         arguments: TestedBackend.durable)
     func corruption(from: TestedBackend) throws {
         let to = try #require(TestedBackend.durable.first { $0.factory.type != from.factory.type })
@@ -195,8 +195,8 @@ import Testing
         try DataDirectory(path: old.path, backendType: from.factory.type).release()
     }
 
-    @Test("a directory in use, a foreign one and an occupied one are refused")
-    func refusals() throws {
+    @Test("a directory that is in use, foreign or a non-empty target is rejected")
+    func rejections() throws {
         let (from, to) = (try #require(TestedBackend.durable.first), try #require(TestedBackend.durable.last))
         let (old, new, other) = (try TestDirectory(), try TestDirectory(), try TestDirectory())
         #expect(code { _ = try convert(place(from, old), place(to, new)) } == .foreign)

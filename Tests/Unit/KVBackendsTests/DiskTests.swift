@@ -74,32 +74,32 @@ private final class SmallDisk {
     }
 
     @Test(
-        "RocksDB doesn't even try to go on while a full disk has no room for what it has in memory", .needsExamples,
+        "RocksDB does not try to resume until the disk has space for its in-memory data", .needsExamples,
         .enabled(if: SmallDisk.isAvailable, "needs root and tmpfs"))
     func noSpace() throws {
         let disk = try #require(try SmallDisk(megabytes: 12))
         let store = try TestDirectory(in: disk.directory.path)
         let backend = try #require(TestedBackend.named("plugin:rocksdb")).open(store)
         let value = [UInt8](repeating: 0x5A, count: 64 << 10)
-        func refusal() -> StorageError? {
+        func rejection() -> StorageError? {
             for number in 0..<400 {
                 do { try backend.put(Key("key-\(number)"), value) } catch { return error as? StorageError }
             }
             return nil
         }
-        #expect(refusal()?.code == .full)
+        #expect(rejection()?.code == .full)
         for _ in 0..<3 {
-            let error = refusal()
+            let error = rejection()
             #expect(
                 error?.code == .full && error?.message.contains("still full") == true, "\(String(describing: error))")
         }
         #expect(output(of: "/bin/mount", ["-o", "remount,size=64m", disk.directory.path]) != nil)
-        #expect(refusal() == nil)
+        #expect(rejection() == nil)
         try backend.close()
     }
 
     #if SQLite
-    @Test("deletions take little room in sqlite's log")
+    @Test("deletions use little space in sqlite's log")
     func shortDeletions() throws {
         let store = try TestDirectory()
         let backend = try #require(TestedBackend.named("sqlite")).open(store)
@@ -132,7 +132,7 @@ private final class SmallDisk {
     }
 
     @Test(
-        "sqlite gives its log's room back when the disk has little left",
+        "sqlite truncates its log when the disk is nearly full",
         .enabled(if: SmallDisk.isAvailable, "needs root and tmpfs"))
     func longLog() throws {
         let disk = try #require(try SmallDisk(megabytes: 24))
@@ -153,7 +153,7 @@ private final class SmallDisk {
     }
 
     @Test(
-        "on a full disk sqlite opens with a log that has what the database lacks, if the log's index has room",
+        "sqlite opens an uncheckpointed log on a full disk if there is space for the log's index",
         .enabled(if: SmallDisk.isAvailable, "needs root and tmpfs"), arguments: [0, 256])
     func fullDiskWithLog(spareKilobytes: Int) throws {
         let disk = try #require(try SmallDisk(megabytes: 12))
@@ -163,7 +163,7 @@ private final class SmallDisk {
     /// SQLite itself allocates only one block for each 4 KiB of the index. Writing to the remaining blocks would crash
     /// the process.
     @Test(
-        "blocks of 1 KiB are no reason for sqlite to end on a full disk",
+        "sqlite does not crash on a full disk with 1 KiB blocks",
         .enabled(if: (try? SmallDisk(megabytes: 12, blocks: 1024)) != nil, "needs root, ext4 and loop devices"),
         arguments: [16, 256])
     func smallBlocks(spareKilobytes: Int) throws {
@@ -205,7 +205,7 @@ private final class SmallDisk {
     #endif
 
     @Test(
-        "a folder that can't be written is refused with its name",
+        "an unwritable directory is rejected, and the error names it",
         .enabled(if: SmallDisk.isAvailable, "needs root and tmpfs"), arguments: TestedBackend.durable)
     func readOnly(subject: TestedBackend) throws {
         let disk = try #require(try SmallDisk(megabytes: 8))
@@ -220,7 +220,7 @@ private final class SmallDisk {
         #expect(output(of: "/bin/mount", ["-o", "remount,rw", disk.directory.path]) != nil)
     }
 
-    @Test("a bit flipped in a stored value is noticed", arguments: TestedBackend.durable.filter(\.isolatesCorruption))
+    @Test("a bit flipped in a stored value is detected", arguments: TestedBackend.durable.filter(\.isolatesCorruption))
     func bitFlip(subject: TestedBackend) throws {
         let directory = try TestDirectory()
         let key = try Key("k")
@@ -235,7 +235,7 @@ private final class SmallDisk {
         try backend.close()
     }
 
-    @Test("corrupt metadata is noticed", arguments: TestedBackend.durable)
+    @Test("corrupt metadata is detected", arguments: TestedBackend.durable)
     func corruptMetadata(subject: TestedBackend) throws {
         let directory = try TestDirectory()
         let value = Array("only here: 1f0c55aa-7777".utf8)
@@ -250,7 +250,7 @@ private final class SmallDisk {
 
     // RocksDB chooses the modes of its files, but they are in a directory that only the owner can access.
     @Test(
-        "every file that a backend makes is for its owner only",
+        "every file that a backend creates is accessible only to its owner",
         arguments: TestedBackend.durable.filter { $0.factory.type != "plugin:rocksdb" })
     func modes(subject: TestedBackend) throws {
         let directory = try TestDirectory()

@@ -24,7 +24,7 @@ import Testing
     }
 
     @Test(
-        "a folder that was copied without attributes is refused with the commands that copy them",
+        "a directory copied without attributes is rejected with the correct copy commands",
         arguments: [["one"], (0..<200).map { "key-\($0)" }, [String(repeating: "long", count: 100)]])
     func plainCopy(keys: [String]) throws {
         let directory = try TestDirectory()
@@ -41,7 +41,7 @@ import Testing
         try backend.close()
     }
 
-    @Test func `a directory whose only key is a deleted one is refused, too`() throws {
+    @Test func `a copy without attributes is rejected even if its only key is a tombstone`() throws {
         let directory = try TestDirectory()
         let backend = try open(directory.path)
         try backend.put(Key("gone"), nil)

@@ -12,7 +12,7 @@ import Testing
 
     private func content(_ path: String) throws -> [UInt8] { Array(try Data(contentsOf: URL(fileURLWithPath: path))) }
 
-    @Test("the value is the whole content of a file that is named like the key")
+    @Test("a value is stored as the entire content of a file named after its key")
     func plainFiles() throws {
         let directory = try TestDirectory()
         let backend = try open(directory)
@@ -26,7 +26,7 @@ import Testing
         #expect(Set(visible) == ["mykey", "grüße 日本", "a%2Fb"])
     }
 
-    @Test("files are for the owner only")
+    @Test("files are accessible only to their owner")
     func modes() throws {
         let directory = try TestDirectory()
         let backend = try open(directory)
@@ -42,7 +42,7 @@ import Testing
         }
     }
 
-    @Test("a file that grew or shrank by hand is noticed, also an empty one", arguments: [0, 1, 5000])
+    @Test("a manually extended or truncated file is detected, even for an empty value", arguments: [0, 1, 5000])
     func changedLength(length: Int) throws {
         let directory = try TestDirectory()
         let backend = try open(directory)
@@ -62,7 +62,7 @@ import Testing
         try handle.close()
     }
 
-    @Test("a directory in the place of a record is corruption, and names the path")
+    @Test("a directory in place of a record is reported as corruption, with its path")
     func directoryInPlace() throws {
         let directory = try TestDirectory()
         let backend = try open(directory)
@@ -76,7 +76,7 @@ import Testing
         #expect(error?.path == file)
     }
 
-    @Test("swapped value files are noticed")
+    @Test("swapped value files are detected")
     func swappedFiles() throws {
         let directory = try TestDirectory()
         let backend = try open(directory)
@@ -156,7 +156,7 @@ import Testing
         #expect(try backend.read(other, key) == nil)
     }
 
-    @Test("temporary files of a crash are swept, and a begun wipe is finished")
+    @Test("temporary files left by a crash are removed, and an interrupted wipe is completed")
     func crashLeftovers() throws {
         let directory = try TestDirectory()
         let backend = try open(directory)
@@ -179,7 +179,7 @@ import Testing
         #expect(try reopened.value(other) == [2])
     }
 
-    @Test("of a value and a tombstone that a crash left together the newer one stays", arguments: [true, false])
+    @Test("if a crash leaves both a value and a tombstone, the newer one is kept", arguments: [true, false])
     func crashBetweenPlaces(isTombstoneNewer: Bool) throws {
         let directory = try TestDirectory()
         let key = try Key("k")

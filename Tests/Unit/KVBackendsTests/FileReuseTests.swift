@@ -30,7 +30,7 @@ import Testing
         String(decoding: try Data(contentsOf: URL(fileURLWithPath: "\(directory.path)/\(name)")), as: UTF8.self)
     }
 
-    @Test func `a replaced file holds the next record, of any key and length`() throws {
+    @Test func `a replaced file is reused for the next record, of any key and length`() throws {
         try backend.put(Key("a"), Array("a long value".utf8), 1)
         let first = try inode("a")
         try backend.put(Key("a"), Array("second".utf8), 2)
@@ -49,7 +49,7 @@ import Testing
         #expect(try backend.value(Key("b")) == [])
     }
 
-    @Test func `metadata is made of replaced files too`() throws {
+    @Test func `metadata writes also reuse replaced files`() throws {
         for number in UInt8(1)...4 {
             try backend.apply([.metadata(.node, "m", [UInt8](repeating: number, count: 10 - Int(number)))])
             #expect(try backend.metadata(.node, "m") == [UInt8](repeating: number, count: 10 - Int(number)))
@@ -57,7 +57,7 @@ import Testing
         #expect(try spares() == 1)
     }
 
-    @Test func `a file with a second name is not written over, whenever it got that`() throws {
+    @Test func `a hard-linked file is never overwritten, regardless of when it was linked`() throws {
         let outside = try TestDirectory()
         try backend.put(Key("a"), Array("first".utf8), 1)
         try FileManager.default.linkItem(atPath: "\(directory.path)/a", toPath: "\(outside.path)/before")
@@ -74,7 +74,7 @@ import Testing
         #expect(try content("b") == "fourth")
     }
 
-    @Test func `what others changed, long files and those with a key of their own are not kept`() throws {
+    @Test func `externally modified files, large files and files of hashed keys are not reused`() throws {
         try backend.put(Key("a"), [1], 1)
         try FileManager.default.setAttributes([.posixPermissions: 0o644], ofItemAtPath: "\(directory.path)/a")
         try backend.put(Key("a"), [2], 2)
@@ -87,7 +87,7 @@ import Testing
         #expect(!directory.files.contains { $0.contains(".backend-temporary/") })
     }
 
-    @Test func `a spare file that is gone, or a link, is made anew`() throws {
+    @Test func `a spare file that is missing or is a symbolic link is recreated`() throws {
         let outside = try TestDirectory()
         try Data("theirs".utf8).write(to: URL(fileURLWithPath: "\(outside.path)/file"))
         for isLink in [false, true] {
@@ -111,7 +111,7 @@ import Testing
         #expect(try Data(contentsOf: URL(fileURLWithPath: "\(outside.path)/file")) == Data("theirs".utf8))
     }
 
-    @Test func `who read while files began to be written over reads again`() throws {
+    @Test func `a read that overlaps with file reuse is retried`() throws {
         let key = try Key("a")
         var reads = 0
         let value = try backend.retryingOnReuse { () throws(StorageError) -> [UInt8]? in
@@ -132,7 +132,7 @@ import Testing
         #expect(code { try backend.retryingOnReuse { () throws(StorageError) in throw corruption } } == .damaged)
     }
 
-    @Test func `who never reads undisturbed has the next batch wait`() throws {
+    @Test func `a read that always overlaps with file reuse still completes`() throws {
         var reads = 0
         let key = try Key("a")
         try backend.put(key, [1], 1)
@@ -146,11 +146,11 @@ import Testing
     }
 
     /// Each value contains its key and version. The versions that a reader sees never decrease.
-    @Test func `readers meet whole records of their key while files are used again`() throws {
+    @Test func `readers see complete records of their own key while files are reused`() throws {
         let keys = try (0..<8).map { try Key("key\($0)") }
         let backend = backend
         for key in keys { try backend.put(key, text(key, 1), 1) }
-        let problems = try Threads.results(4) { thread throws(StorageError) -> String? in
+        let problems = try Threads.collectResults(4) { thread throws(StorageError) -> String? in
             if thread > 0 { return Self.read(backend, keys, versionsOnly: thread == 1) }
             for number in UInt64(2)...1_500 {
                 let key = keys[Int(number % 8)]

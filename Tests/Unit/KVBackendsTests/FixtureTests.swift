@@ -55,7 +55,7 @@ import Testing
         try read(format: format, type: type, options: [:])
     }
 
-    @Test("an lmdb directory of the first format that fills its map is brought into the present one")
+    @Test("a format 1 lmdb directory with a full map is migrated to the current format")
     func fullMap() throws {
         guard TestedBackend.named("lmdb") != nil else { return }
         try read(format: "format-1", type: "lmdb", options: ["map_bytes": .integer(64 << 10)])
@@ -100,7 +100,9 @@ import Testing
 
     private static let target = ProcessInfo.processInfo.environment["KV_WRITE_FIXTURES"]
 
-    @Test("writes archives where KV_WRITE_FIXTURES says", .enabled(if: target != nil), arguments: testedBackends)
+    @Test(
+        "archives are written to the directory in KV_WRITE_FIXTURES", .enabled(if: target != nil),
+        arguments: testedBackends)
     func write(subject: TestedBackend) throws {
         let target = try #require(FixtureTests.target)
         let directory = try TestDirectory()

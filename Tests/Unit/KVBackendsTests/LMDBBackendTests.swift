@@ -61,7 +61,7 @@ import Testing
         try backend.close()
     }
 
-    @Test("a scan for what no key begins with finds nothing, metadata neither")
+    @Test("a scan for a prefix that matches no key returns nothing, not even metadata")
     func prefixOfMetadata() throws {
         let directory = try TestDirectory()
         defer { withExtendedLifetime(directory) {} }
@@ -76,7 +76,7 @@ import Testing
         try backend.close()
     }
 
-    @Test("what a reader saw last keeps no pages from being used again")
+    @Test("an idle reader does not prevent page reuse")
     func idleReaders() throws {
         let directory = try TestDirectory()
         defer { withExtendedLifetime(directory) {} }
@@ -115,7 +115,7 @@ import Testing
         #expect(try FileManager.default.destinationOfSymbolicLink(atPath: file) == "\(directory.path)/gone/data.mdb")
     }
 
-    @Test("a directory is opened once per process")
+    @Test("a process cannot open the same directory twice concurrently")
     func inUse() throws {
         let directory = try TestDirectory()
         let backend = try open(directory)
@@ -124,7 +124,7 @@ import Testing
         try open(directory).close()
     }
 
-    @Test("a database that was cut off is refused instead of crashing later")
+    @Test("a truncated database is rejected instead of crashing later")
     func truncated() throws {
         let directory = try TestDirectory()
         let backend = try open(directory)

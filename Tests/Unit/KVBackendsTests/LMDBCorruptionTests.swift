@@ -66,7 +66,9 @@ import Testing
         try open().close()
     }
 
-    @Test(arguments: [0, 1]) func `no flipped byte in a meta page is taken for anything but corruption`(page: Int)
+    @Test(arguments: [0, 1]) func `a flipped byte in a meta page is never reported as anything but corruption`(
+        page: Int
+    )
         throws
     {
         let backend = try filled(valueLength: 100)
@@ -87,7 +89,7 @@ import Testing
         }
     }
 
-    @Test func `a file that lacks only free pages is extended and serves`() throws {
+    @Test func `a file that lacks only free pages is extended and stays readable`() throws {
         var backend = try filled(valueLength: 100)
         for _ in 0..<3 {
             try backend.apply(keys.map { .put($0.partition, $0, record($0, [7])) })

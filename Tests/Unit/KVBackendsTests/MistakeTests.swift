@@ -50,7 +50,9 @@ import Testing
     }
 
     @Test(arguments: underFaults)
-    func `a fault names the mistake`(flaw: FlawedStore.Flaw, mistake: Mistake, name: String) throws {
+    func `the failure under an injected fault names the mistake`(flaw: FlawedStore.Flaw, mistake: Mistake, name: String)
+        throws
+    {
         let (suite, test) = (try suite(flaw), try test(name))
         let failure = try #require(throws: ConformanceFailure.self) { try suite.run(test) }
         #expect(failure.message.contains(mistake.rawValue), "\(failure)")
@@ -62,30 +64,30 @@ import Testing
         }
     }
 
-    @Test func `every mistake is in a table`() {
+    @Test func `the test tables cover every mistake`() {
         let flaws = Set(Self.basic.map(\.0) + Self.underFaults.map(\.0) + [.none, .keepsExternalData])
         #expect(flaws == Set(FlawedStore.Flaw.allCases))
         #expect(Set(Self.basic.map(\.1) + Self.underFaults.map(\.1)) == Set(Mistake.allCases))
     }
 
-    @Test func `an external store is emptied after each case, and gets no faults`() throws {
+    @Test func `an external store is wiped after each case, and fault injection is skipped`() throws {
         let place = try TestDirectory()
         let suite = try suite(.none, external: place.path)
-        #expect(try suite.checkStore() == .outside)
-        #expect(try self.suite(.none).checkStore() == .directory)
+        #expect(try suite.locateEmptyStore() == .outside)
+        #expect(try self.suite(.none).locateEmptyStore() == .directory)
         for test in ConformanceSuite.basicCases.prefix(2) { #expect(try suite.run(test) == .passed) }
         guard case .skipped(let reason) = try suite.run(test("after a power cut")) else { throw CancellationError() }
         #expect(reason.contains("outside its directory"))
     }
 
-    @Test func `an external store that cannot be deleted is refused`() throws {
+    @Test func `an external store that cannot be deleted is rejected`() throws {
         let place = try TestDirectory()
         let suite = try suite(.keepsExternalData, external: place.path)
-        let failure = try #require(throws: ConformanceFailure.self) { try suite.checkStore() }
+        let failure = try #require(throws: ConformanceFailure.self) { try suite.locateEmptyStore() }
         #expect(failure.message.contains("deleteExternalData"))
     }
 
-    @Test func `a store with data is refused untouched`() throws {
+    @Test func `a store that contains data is rejected and left unchanged`() throws {
         let (place, directory) = (try TestDirectory(), try TestDirectory())
         let context = BackendContext(path: directory.path, partitions: 8, options: ["external": .string(place.path)])
         let backend = try FlawedStore.factory.open(context)

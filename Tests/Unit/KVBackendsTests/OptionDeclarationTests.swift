@@ -6,7 +6,7 @@ import KVTestSupport
 import Testing
 
 @Suite struct OptionDeclarationTests {
-    @Test("a backend opens with exactly the values that it declares", arguments: TestedBackend.builtIn)
+    @Test("a backend accepts exactly the option values that it declares", arguments: TestedBackend.builtIn)
     func agreement(subject: TestedBackend) throws {
         #expect(subject.factory.declaredOptions.map(\.name) == subject.factory.options)
         for option in subject.factory.declaredOptions {

@@ -63,7 +63,7 @@ import Testing
     }
 
     @Test(arguments: TestedBackend.builtIn.filter { ["lmdb", "sqlite"].contains($0.factory.type) })
-    func `a flipped bit never hides a record, nor brings an old one back, without a word`(_ subject: TestedBackend)
+    func `a flipped bit never silently hides a record or revives an old one`(_ subject: TestedBackend)
         throws
     {
         let directory = try TestDirectory()
@@ -78,7 +78,7 @@ import Testing
         let used = bytes.indices.filter { bytes[$0] != 0 }
         // Pages begin with their structural data.
         let heads = used.filter { $0 % 4_096 < 256 }
-        var refused = 0
+        var rejected = 0
         for number in 0..<Self.flips {
             let copy = try TestDirectory()
             try FileManager.default.removeItem(atPath: copy.path)
@@ -88,9 +88,9 @@ import Testing
             var corrupt = bytes
             corrupt[place] ^= 1 << UInt8(number % 8)
             try corrupt.write(to: URL(fileURLWithPath: "\(copy.path)/\((file as NSString).lastPathComponent)"))
-            if try !isNoticed(content, subject, copy.path, "bit \(number % 8) of byte \(place)") { refused += 1 }
+            if try !isNoticed(content, subject, copy.path, "bit \(number % 8) of byte \(place)") { rejected += 1 }
         }
-        #expect(refused > 0 && refused < Self.flips)
+        #expect(rejected > 0 && rejected < Self.flips)
     }
 
     /// Opens the directory and continues writing, because corruption may spread.

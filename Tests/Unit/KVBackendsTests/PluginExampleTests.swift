@@ -20,7 +20,7 @@ import Testing
         try data.write(to: URL(filePath: "\(directory.path)/page.log"))
     }
 
-    @Test("a backend is opened once", arguments: ["tiny", "page", "rocksdb"])
+    @Test("a backend cannot be opened twice concurrently", arguments: ["tiny", "page", "rocksdb"])
     func inUse(name: String) throws {
         let subject = try subject(name)
         let directory = try TestDirectory()
@@ -31,7 +31,7 @@ import Testing
     }
 
     @Test(
-        "a process that is being started, which has copies of all descriptors, keeps no lock",
+        "descriptors duplicated for a child process do not keep a closed backend locked",
         arguments: TestedBackend.durable)
     func copiedDescriptors(subject: TestedBackend) throws {
         let directory = try TestDirectory()
@@ -47,7 +47,7 @@ import Testing
         try subject.open(directory).close()
     }
 
-    @Test("an option that a backend does not have is refused", arguments: ["memory", "tiny", "page", "rocksdb"])
+    @Test("an unknown backend option is rejected", arguments: ["memory", "tiny", "page", "rocksdb"])
     func options(name: String) throws {
         let directory = try TestDirectory()
         let error = #expect(throws: StorageError.self) {
@@ -57,7 +57,7 @@ import Testing
         #expect(error?.message.contains("option") == true)
     }
 
-    @Test("a scan starts behind a text that is longer than any key", arguments: TestedBackend.all)
+    @Test("a scan can start after a position that is longer than any key", arguments: TestedBackend.all)
     func longStart(subject: TestedBackend) throws {
         let directory = try TestDirectory()
         let backend = try subject.open(directory)
@@ -72,7 +72,7 @@ import Testing
         try backend.close()
     }
 
-    @Test("the page backend keeps whole batches however far a crash let the last one come")
+    @Test("the page backend keeps batches atomic wherever a crash tears the last one")
     func tornBatch() throws {
         let subject = try subject("page")
         let directory = try TestDirectory()
@@ -113,7 +113,7 @@ import Testing
         }
     }
 
-    @Test("the page backend never takes corruption for a crash")
+    @Test("the page backend never mistakes corruption for a crash")
     func corruptLog() throws {
         let subject = try subject("page")
         let directory = try TestDirectory()
@@ -138,7 +138,7 @@ import Testing
         }
     }
 
-    @Test("RocksDB gives out nothing of a corrupt block")
+    @Test("RocksDB returns no data from a corrupt block")
     func corruptBlock() throws {
         let subject = try subject("rocksdb")
         let directory = try TestDirectory()
@@ -156,7 +156,7 @@ import Testing
         try reopened.close()
     }
 
-    @Test("RocksDB opens after a kill with all that was applied, and refuses a log that is corrupt before its end")
+    @Test("RocksDB recovers all applied writes after a kill, and rejects mid-log corruption")
     func killed() throws {
         let subject = try subject("rocksdb")
         let directory = try TestDirectory()

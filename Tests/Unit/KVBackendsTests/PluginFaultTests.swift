@@ -41,7 +41,7 @@ import Testing
         error?.code == .io && error?.message.contains("violates the contract of a backend") == true
     }
 
-    @Test("without a fault it works")
+    @Test("the plugin works without a fault")
     func works() throws {
         let backend = try filled("none")
         #expect(try backend.value(keys[1]) == Array("value of \(keys[1])".utf8))
@@ -61,7 +61,7 @@ import Testing
         (8, .unsupported), (9, .io), (10, .io), (11, .io), (-1, .io), (Int64(Int32.max), .io), (Int64(Int32.min), .io),
     ]
 
-    @Test("every code of a backend is an error with its text, known or not", arguments: responses)
+    @Test("every plugin error code, known or unknown, becomes an error with the plugin's message", arguments: responses)
     func codes(number: Int64, expected: StorageError.Code) throws {
         let opening = failure { _ = try open("open", code: number) }
         #expect(opening?.code == expected)
@@ -93,7 +93,7 @@ import Testing
     }
 
     @Test(
-        "a batch that failed for an unknown reason poisons, one that failed for a known one doesn't",
+        "a failed batch poisons the backend only if the cause is unknown",
         arguments: responses
     )
     func apply(number: Int64, expected: StorageError.Code) throws {
@@ -118,13 +118,13 @@ import Testing
         #expect(code { try backend.destroy() } == .closed)
     }
 
-    @Test("a backend that opens without a store is refused")
+    @Test("a backend that opens without returning a store is rejected")
     func noStore() {
         #expect(failure { _ = try open("no store") }?.code == .io)
     }
 
     @Test(
-        "options reach the engine as texts",
+        "options are passed to the backend as strings",
         arguments: [
             (OptionValue.string("a \"b\""), "a \"b\""), (.integer(-7), "-7"), (.integer(.max), "9223372036854775807"),
             (.number(2.5), "2.5"), (.boolean(true), "true"), (.boolean(false), "false"), (.string(""), ""),
@@ -135,14 +135,14 @@ import Testing
         #expect(error?.cause == text)
     }
 
-    @Test("an option with a NUL is refused")
+    @Test("an option with a NUL is rejected")
     func optionWithNUL() {
         #expect(failure { _ = try open("none", extra: ["mine": .string("a\u{0}b")]) }?.message.contains("NUL") == true)
         #expect(failure { _ = try open("none", extra: ["mi\u{0}ne": .string("a")]) }?.message.contains("NUL") == true)
     }
 
     @Test(
-        "a value that can't be a record is damage",
+        "a value that is not a valid record is reported as corruption",
         arguments: ["negative length", "huge length", "no bytes", "short", "half", "flipped bit"])
     func corruptValue(fault: String) throws {
         let backend = try filled(fault)
@@ -154,7 +154,7 @@ import Testing
         try backend.close()
     }
 
-    @Test("a read that hands nothing over is absence, one that does so twice breaks the rules")
+    @Test("a read that delivers no value means absent, and delivering two violates the contract")
     func sink() throws {
         let silent = try filled("never")
         #expect(try silent.read(partition, keys[0]) == nil)
@@ -166,7 +166,7 @@ import Testing
     }
 
     @Test(
-        "a scan that breaks the rules is an error, and never a page",
+        "a scan that violates the contract returns an error, never a page",
         arguments: [
             "backwards", "repeats", "ignores after", "ignores prefix", "does not stop", "empty key", "long key",
             "negative key", "no key",
@@ -187,7 +187,8 @@ import Testing
     }
 
     @Test(
-        "a scan with values that can't be records goes on", arguments: ["unreadable", "huge value", "negative value"])
+        "a scan continues past values that are not valid records",
+        arguments: ["unreadable", "huge value", "negative value"])
     func scanCorruption(fault: String) throws {
         let backend = try filled(fault)
         for values in [true, false] {
@@ -198,14 +199,14 @@ import Testing
         try backend.close()
     }
 
-    @Test("figures that can't be are an error", arguments: ["many figures", "bad figure"])
+    @Test("invalid metrics are an error", arguments: ["many figures", "bad figure"])
     func metrics(fault: String) throws {
         let backend = try filled(fault)
         #expect(isBreach(failure { _ = try backend.statistics() }))
         try backend.close()
     }
 
-    @Test("a figure's name without a NUL ends with its field, and any number is one")
+    @Test("an unterminated metric name stops at the end of its field, and any key count is valid")
     func endlessMetric() throws {
         let endless = try filled("endless figure")
         #expect(try endless.statistics().details.map(\.name) == [String(repeating: "f", count: 48)])
@@ -245,7 +246,7 @@ import Testing
         try witness.close()
     }
 
-    @Test("a backend that nobody closes is closed with its last reference, once")
+    @Test("an unclosed backend is closed once when its last reference is released")
     func forgotten() throws {
         try { _ = try filled("none") }()
         let witness = try open("none")

@@ -90,7 +90,7 @@ import Testing
         #expect(PluginExamples.failure == nil)
     }
 
-    @Test("a library with a whole table is a backend, with the capabilities that it claims")
+    @Test("a library with a complete table loads with the capabilities that it declares")
     func good() throws {
         let directory = try TestDirectory()
         let data = try TestDirectory()
@@ -107,7 +107,7 @@ import Testing
     }
 
     @Test(
-        "of a newer, longer table what is known is read; one may store more than a cluster may have",
+        "a newer, longer table is read up to the known fields, and its value limit is capped",
         arguments: ["sizeof(kv_backend_table)+64", "200", "UINT32_MAX"])
     func longer(size: String) throws {
         let directory = try TestDirectory()
@@ -119,7 +119,7 @@ import Testing
     }
 
     @Test(
-        "a library that is no engine for this program is refused with the reason",
+        "an incompatible library is rejected with the reason",
         arguments: [
             ("-DABI=2", "it implements ABI version 2, but this binary requires 1"),
             ("-DABI=0", "it implements ABI version 0"),
@@ -138,7 +138,7 @@ import Testing
             ("-DLONGEST=1000", "it stores values of at most 1000 bytes"),
             ("-Dkv_backend_plugin=another_name", "it does not export kv_backend_plugin"),
         ])
-    func refused(flag: String, reason: String) throws {
+    func rejected(flag: String, reason: String) throws {
         let directory = try TestDirectory()
         let data = try TestDirectory()
         let library = try PluginExamples.compile(Self.source, in: directory.path, flags: [flag])
@@ -149,7 +149,7 @@ import Testing
         #expect(data.files.isEmpty, "the folder is not marked")
     }
 
-    @Test("a path without a library, and a file that is none, are named")
+    @Test("the error names a path that is missing or is not a library")
     func noLibrary() throws {
         let directory = try TestDirectory()
         let absent = failure("\(directory.path)/absent.so", directory)
@@ -168,7 +168,7 @@ import Testing
         }
     }
 
-    @Test("a library that needs a symbol that nobody has is refused when it is loaded, not when it is used")
+    @Test("a library with an undefined symbol is rejected at load time, not on first use")
     func missingSymbol() throws {
         let directory = try TestDirectory()
         let source = Self.source + "\nextern int nobody_has_this(void);\nint use(void) { return nobody_has_this(); }\n"
@@ -177,7 +177,7 @@ import Testing
         #expect(error?.cause.contains("nobody_has_this") == true)
     }
 
-    @Test("a plugin without a library is refused")
+    @Test("a plugin without a library is rejected")
     func noOption() throws {
         let directory = try TestDirectory()
         let context = BackendContext(path: directory.path, partitions: 8)
@@ -186,7 +186,7 @@ import Testing
         #expect(error?.message.contains("library") == true)
     }
 
-    @Test("one plugin's directory is refused by another")
+    @Test("one plugin's directory is rejected by another")
     func marker() throws {
         let directory = try TestDirectory()
         let data = try TestDirectory()

@@ -12,7 +12,7 @@ import Testing
         }
     }
 
-    @Test("an unknown type is told apart from one that was not compiled in")
+    @Test("an unknown type is distinguished from one that was not compiled in")
     func unknown() throws {
         let unknown = #expect(throws: StorageError.self) { try BackendRegistry.factory(type: "rocks") }
         #expect(unknown?.code == .invalid)
@@ -23,7 +23,7 @@ import Testing
         #expect(missing?.message.contains("--traits LMDB") == true)
     }
 
-    @Test("an option that a backend doesn't have is refused")
+    @Test("an unknown backend option is rejected")
     func options() throws {
         let directory = try TestDirectory()
         let context = BackendContext(path: directory.path, partitions: 8, options: ["cache": .integer(1)])
@@ -32,7 +32,7 @@ import Testing
         }
     }
 
-    @Test("options outside their range are refused", arguments: [("lmdb", "map_bytes"), ("sqlite", "readers")])
+    @Test("options outside their range are rejected", arguments: [("lmdb", "map_bytes"), ("sqlite", "readers")])
     func ranges(type: String, option: String) throws {
         guard let subject = TestedBackend.named(type) else { return }
         for value in [OptionValue.integer(0), .string("many"), .integer(.max)] {
@@ -40,7 +40,7 @@ import Testing
         }
     }
 
-    @Test("another backend's directory is refused, an emptied one is taken", arguments: TestedBackend.durable)
+    @Test("another backend's directory is rejected, and a wiped one is accepted", arguments: TestedBackend.durable)
     func foreignDirectory(subject: TestedBackend) throws {
         let directory = try TestDirectory()
         let backend = try subject.open(directory)
@@ -56,7 +56,7 @@ import Testing
         try taken.close()
     }
 
-    @Test("a directory made for another number of partitions is refused", arguments: TestedBackend.durable)
+    @Test("a directory created for a different number of partitions is rejected", arguments: TestedBackend.durable)
     func partitions(subject: TestedBackend) throws {
         let directory = try TestDirectory()
         let backend = try subject.open(directory)
@@ -65,7 +65,7 @@ import Testing
         #expect(code { _ = try subject.factory.open(BackendContext(path: directory.path, partitions: 16)) } == .foreign)
     }
 
-    @Test("a marker that can't be understood is refused")
+    @Test("an invalid marker is rejected")
     func marker() throws {
         let directory = try TestDirectory()
         for text in ["", "format 3\ntype file\npartitions 8\n", "\u{0}\u{0}", "format 1\n"] {

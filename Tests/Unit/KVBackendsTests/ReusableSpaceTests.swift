@@ -8,8 +8,7 @@ import Testing
     private static let testedBackends = TestedBackend.builtIn.filter { ["lmdb", "sqlite"].contains($0.factory.type) }
 
     @Test(arguments: testedBackends)
-    func `what was purged counts as reusable, and is used again before the files grow`(_ subject: TestedBackend) throws
-    {
+    func `purged space is reported as reusable, and is reused before the files grow`(_ subject: TestedBackend) throws {
         let directory = try TestDirectory()
         let backend = try subject.open(directory)
         let keys = try (0..<400).map { try Key("k\($0)") }
@@ -50,7 +49,7 @@ import Testing
         """
 
     @Test
-    func `a reader that was killed keeps no pages of lmdb from being used again`() throws {
+    func `a killed reader does not prevent lmdb from reusing pages`() throws {
         try #require(FileManager.default.isExecutableFile(atPath: Self.python), "install python3")
         let subject = try #require(TestedBackend.named("lmdb"))
         let directory = try TestDirectory()

@@ -60,7 +60,7 @@ import Testing
         withExtendedLifetime(directory) {}
     }
 
-    @Test(.needsExamples) func `the size on disk is that of the files`() throws {
+    @Test(.needsExamples) func `the reported size on disk matches the files`() throws {
         let directory = try TestDirectory()
         let backend = try installed().open(directory)
         try backend.put(Key("k"), [UInt8](repeating: 7, count: 100_000))

@@ -30,7 +30,7 @@ import Testing
         #expect(entries.contains { $0.key == other && $0.record == nil }, "a row under another key must not be served")
     }
 
-    @Test("a small batch is added to the log and does not move it into the database")
+    @Test("a small batch is appended to the log without a checkpoint")
     func logGrows() throws {
         let directory = try TestDirectory()
         let backend = try open(directory)
@@ -43,18 +43,18 @@ import Testing
     }
 
     @Test(
-        "what fails beside SQLite is told by its reason",
+        "a system error outside SQLite maps to the matching storage error",
         arguments: [
             (ENOSPC, .full), (EDQUOT, .full), (EROFS, .readOnly), (EACCES, .readOnly), (EPERM, .readOnly),
             (ELOOP, .foreign), (EIO, .io), (EMFILE, .io),
         ] as [(Int32, StorageError.Code)])
     func systemErrors(number: Int32, code: StorageError.Code) {
-        let error = SQLiteFiles.failure(number, "the folder can't be synced", path: "/data")
+        let error = SQLiteFiles.systemError(number, "the folder can't be synced", path: "/data")
         #expect(error.code == code && error.path == "/data")
         #expect(error.cause == String(cString: strerror(number)))
     }
 
-    @Test("of a directory that can't be synced the reason is told")
+    @Test("a failed directory sync reports its cause")
     func unsynced() throws {
         let directory = try TestDirectory()
         try FileManager.default.createSymbolicLink(
@@ -64,7 +64,7 @@ import Testing
     }
 
     @Test(
-        "an error of SQLite is told by its reason",
+        "an SQLite error maps to the matching storage error",
         arguments: [
             (SQLiteCode.full, .full), (SQLiteCode.inputOutput | 19 << 8, .full), (SQLiteCode.inputOutput, .io),
             (SQLiteCode.inputOutput | 4 << 8, .io), (SQLiteCode.readOnly, .readOnly), (SQLiteCode.corrupt, .damaged),
@@ -82,7 +82,7 @@ import Testing
             (5, 8, 10, 11, 13, 18)
     }
 
-    @Test("a database of another program is refused")
+    @Test("another application's database is rejected")
     func foreign() throws {
         let directory = try TestDirectory()
         let file = "\(directory.path)/kv.sqlite3"
@@ -92,7 +92,7 @@ import Testing
         #expect(code { _ = try open(directory) } == .damaged)
     }
 
-    @Test("the log is moved into the database before it grows without bound")
+    @Test("the log is checkpointed before it grows without bound")
     func checkpoints() throws {
         let directory = try TestDirectory()
         let backend = try open(directory)

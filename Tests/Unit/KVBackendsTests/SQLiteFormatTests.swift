@@ -19,7 +19,7 @@ import Testing
         return try SQLiteBackend(context)
     }
 
-    private func shell(_ query: String) throws -> String? { try SQLiteConnection(file, .reading).text(query) }
+    private func shell(_ query: String) throws -> String? { try SQLiteConnection(file, .reading).queryText(query) }
     private func format() throws -> String? { try shell("PRAGMA user_version") }
 
     @discardableResult
@@ -117,8 +117,9 @@ import Testing
     }
 
     @Test(arguments: [(2_000, 1_024, true), (10_000, 800, false)])
-    func `a large store keeps its format, and gains only if rows overflow`(count: Int, length: Int, gains: Bool) throws
-    {
+    func `a large store keeps its format, and benefits from migration only if rows overflow`(
+        count: Int, length: Int, gains: Bool
+    ) throws {
         let backend = try open(level: 8)
         try fill(backend, count: count, length: length)
         #expect(!backend.gainsFromMigration)
@@ -133,7 +134,8 @@ import Testing
         let keys = try fill(backend, count: 200, length: 1_024)
         try backend.close()
         let writer = try SQLiteWriter(SQLiteConnection(file, .writing))
-        try writer.connection.execute("PRAGMA max_page_count = \(writer.connection.integer("PRAGMA page_count") + 20)")
+        try writer.connection.execute(
+            "PRAGMA max_page_count = \(writer.connection.queryInteger("PRAGMA page_count") + 20)")
         let failure = #expect(throws: SQLiteWriter.Failure.self) { try writer.migrate(to: .rowids) }
         guard case .rolledBack(let error)? = failure else { throw StorageError(.io, "the outcome is unknown") }
         #expect(error.isDiskFull)
@@ -163,7 +165,7 @@ import Testing
     }
 
     @Test(arguments: [4, 99] as [UInt8])
-    func `an entry that leads to another row or to none is corrupt`(rowid: UInt8) throws {
+    func `an index entry that points to the wrong row or a missing row is corrupt`(rowid: UInt8) throws {
         let backend = try corrupted(to: [UInt8(ascii: "b"), rowid])
         let key = try Key("{t}b")
         #expect(code { _ = try backend.value(key) } == .damaged)
@@ -196,7 +198,9 @@ import Testing
     }
 
     @Test(arguments: [("b", 4), ("b", 99), ("c", 3)] as [(String, UInt8)])
-    func `a wrong entry is found at startup, even if the keys are in order`(letter: String, rowid: UInt8) throws {
+    func `a wrong index entry is detected at startup, even if the keys are in order`(letter: String, rowid: UInt8)
+        throws
+    {
         try corrupted(to: letter.utf8 + [rowid]).close()
         #expect(code { _ = try open(level: 9) } == .damaged)
     }

@@ -18,7 +18,7 @@ import Testing
         return connection
     }
 
-    @Test func `a batch is refused as in use while another program writes, and taken afterwards`() throws {
+    @Test func `a batch is rejected as in use while another process writes, and accepted afterwards`() throws {
         let directory = try TestDirectory()
         let backend = try open(directory)
         try backend.put(Key("key"), [1])
@@ -33,7 +33,7 @@ import Testing
 
     /// The last process to close a database removes its log. The locks that show other processes are lost as soon as
     /// this process closes any descriptor of the file.
-    @Test func `a shell that opens and closes the database leaves the log to who still writes it`() throws {
+    @Test func `a shell that opens and closes the database leaves the active writer's log intact`() throws {
         let directory = try TestDirectory()
         let backend = try open(directory)
         try backend.put(Key("key"), [1])
@@ -56,7 +56,7 @@ import Testing
         try backend.close()
     }
 
-    @Test func `batches are taken while another program reads`() throws {
+    @Test func `batches are accepted while another process reads`() throws {
         let directory = try TestDirectory()
         let backend = try open(directory)
         try backend.put(Key("key"), [1])
@@ -67,7 +67,7 @@ import Testing
         try backend.close()
     }
 
-    @Test func `what an earlier process left in its log is in the database before anything is read`() throws {
+    @Test func `a log left by an earlier process is checkpointed before any read`() throws {
         let copy = try leftBehind()
         let backend = try open(copy)
         #expect(try logBytes(backend) == 0)
@@ -75,7 +75,7 @@ import Testing
         try backend.close()
     }
 
-    @Test func `a directory opens while another program reads from the log, not while it writes`() throws {
+    @Test func `a directory opens while another process reads from the log, but not while it writes`() throws {
         let copy = try leftBehind()
         let shell = try connect(to: copy, "BEGIN; SELECT COUNT(*) FROM records")
         let log = try Data(contentsOf: URL(fileURLWithPath: "\(copy.path)/kv.sqlite3-wal"))
@@ -95,11 +95,11 @@ import Testing
         try again.close()
     }
 
-    @Test func `a reader that stays holds the log up, is told of, and holds up no batch`() throws {
+    @Test func `a long-running reader pins the log and is reported, but blocks no batch`() throws {
         let directory = try TestDirectory()
         try open(directory).close()
         let connection = try SQLiteConnection("\(directory.path)/kv.sqlite3", .writing)
-        let writer = try SQLiteWriter(connection, checkpointPages: 4, restartPages: 16)
+        let writer = try SQLiteWriter(connection, checkpointThresholdPages: 4, restartThresholdPages: 16)
         let key = try Key("key")
         func write(_ count: UInt64) throws {
             for number in 1...count {

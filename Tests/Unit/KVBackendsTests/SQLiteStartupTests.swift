@@ -7,7 +7,7 @@ import Testing
 @testable import KVSQLiteBackend
 
 @Suite struct SQLiteStartupTests {
-    @Test func `the quick check's read failures are told from its structural findings`() {
+    @Test func `the quick check's read failures are distinguished from structural errors`() {
         #expect(SQLiteWriter.isReadFailure("Page 2859: unable to get the page. error code=8458"))
         #expect(SQLiteWriter.isReadFailure("On tree page 2749 cell 7: failed to get page 2781"))
         #expect(!SQLiteWriter.isReadFailure("Page 5: btreeInitPage() returns error code 11"))

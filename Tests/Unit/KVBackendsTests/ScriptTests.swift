@@ -25,7 +25,7 @@ import Testing
         (.ignoresPrefix, 2), (.neverLastPage, 1), (.forgetsExpiry, 2), (.dropsEmptyValues, 2), (.losesMetadata, 2),
     ]
 
-    @Test("a script that fails is made short, and still fails", arguments: bounds)
+    @Test("a failing script still fails after shrinking", arguments: bounds)
     func shrinks(fault: FaultyBackend.Fault, bound: Int) throws {
         let suite = suite(fault)
         let seeds = (1...60 as ClosedRange<UInt64>).lazy.map { OperationScript.random(seed: $0, steps: 80) }
@@ -38,7 +38,7 @@ import Testing
         #expect(throws: Never.self) { try good.run(short) }
     }
 
-    @Test("the failure shows the short script, which can be run again")
+    @Test("the failure shows the shrunk script, which can be rerun")
     func explains() throws {
         let suite = suite(.losesTombstones)
         let test = try #require(ConformanceSuite.cases.first { $0.name.hasPrefix("random calls") })
@@ -57,7 +57,7 @@ import Testing
     }
 
     @Test(
-        "lines that make no sense are refused",
+        "invalid lines are rejected",
         arguments: [
             "put \"a\" 1.1.1 0 41", "apply\n  read \"a\"", "scan 1 limit 0", "read a", "scan 1 after", "wipe 3",
         ])

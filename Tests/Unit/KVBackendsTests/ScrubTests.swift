@@ -34,7 +34,7 @@ import Testing
     private func scrubber(_ backend: any StorageBackend, _ findings: Findings) -> Scrubber {
         Scrubber(
             backend, partitions: ConformanceSuite.partitions, first: 3, seed: 1,
-            limits: Scrubber.Limits(bytesPerSecond: 1 << 20, passMilliseconds: 0), isFlushing: { false },
+            limits: Scrubber.Limits(bytesPerSecond: 1 << 20, passIntervalMilliseconds: 0), isFlushing: { false },
             report: { findings.append($0) })
     }
 
@@ -50,7 +50,7 @@ import Testing
     }
 
     @Test(
-        "a bit that flipped in a record that nobody reads is found within one pass",
+        "a flipped bit in a record that is never read is detected within one pass",
         arguments: TestedBackend.durable.filter(\.isolatesCorruption))
     func coldCorruption(subject: TestedBackend) throws {
         let directory = try TestDirectory()
@@ -79,7 +79,7 @@ import Testing
         #expect(scrubber.metrics.passes == 1, "it ends with the backend")
     }
 
-    @Test("nothing is found while batches replace, purge and wipe", arguments: TestedBackend.all)
+    @Test("a scrub reports no corruption while batches replace, purge and wipe", arguments: TestedBackend.all)
     func concurrentBatches(subject: TestedBackend) throws {
         let directory = try TestDirectory()
         let backend = try subject.open(directory)

@@ -79,7 +79,7 @@ import Testing
         #expect(try store.statistics().keys == 0)
     }
 
-    @Test func `the stored form is stable`() throws {
+    @Test func `the storage format is stable`() throws {
         let store = FakeBackend(pageLimit: 100)
         let secret: [UInt8] = [0xef, 0xcd, 0xab, 0x89, 0x67, 0x45, 0x23, 0x01, 2, 0, 0, 0, 0, 0, 0, 0]
         try store.apply([.metadata(.node, "storage_parts", secret)])
@@ -91,7 +91,7 @@ import Testing
         #expect(try content(store)[0].record?.value == secret + [222, 209, 70, 145, 2, 0, 0, 0])
     }
 
-    @Test func `a stub is never a value, even without the record of the secret`() throws {
+    @Test func `a stub is never returned as a value, even if the secret's record is missing`() throws {
         let (store, key) = (FakeBackend(), keys[0])
         try open(store).apply([put(key, 100, 1)])
         let stub = try #require(store.read(key.partition(of: Self.partitions), key)?.value)

@@ -5,7 +5,7 @@ import Testing
 @testable import KVConformance
 
 @Suite struct ThreadsTests {
-    @Test("when a thread can't be started those before it are waited for")
+    @Test("if a thread fails to start, the threads already started are joined")
     func tooMany() async {
         await #expect(processExitsWith: .success) {
             // Enough address space for the stacks of a few threads.
@@ -31,9 +31,9 @@ import Testing
         }
     }
 
-    @Test("what came of each thread is returned in order")
+    @Test("thread results are returned in order")
     func order() throws {
-        let results = try Threads.results(20) { number throws(CancellationError) in
+        let results = try Threads.collectResults(20) { number throws(CancellationError) in
             if number == 7 { throw CancellationError() }
             return number
         }

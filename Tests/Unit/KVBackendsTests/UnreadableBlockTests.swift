@@ -28,7 +28,7 @@ import Testing
         try #require(truncate("\(directory.path)/data.mdb", off_t(length / 2)) == 0)
     }
 
-    @Test func `a value that can't be read is corrupt, and others are given out`() throws {
+    @Test func `an unreadable value is reported as corrupt, and readable values are returned`() throws {
         let last = try #require(keys.last)
         // The tree's own pages, which each batch writes after everything else, must stay readable.
         for _ in 0..<2 { try backend.apply([.purge(keys[0].partition, keys[0])]) }
@@ -45,11 +45,11 @@ import Testing
     @Test func `the startup check leaves partitions that can't be scanned to later reads`() throws {
         let check = try #require(try BackendCheck(backend, seed: 1))
         try #require(truncate("\(directory.path)/data.mdb", off_t(2 * getpagesize())) == 0)
-        #expect(try check.changed([PartitionDigest?](repeating: PartitionDigest(), count: 8)).isEmpty)
+        #expect(try check.findMismatchedPartitions([PartitionDigest?](repeating: PartitionDigest(), count: 8)).isEmpty)
         #expect(code { _ = try backend.value(keys[0]) } == .damaged)
     }
 
-    @Test func `a batch that needs an unreadable block is refused, and so is every other one from then on`() throws {
+    @Test func `a batch that needs an unreadable block is rejected, as are all later batches`() throws {
         try cutFile()
         let found = Set(keys.map { key in code { try backend.apply([.purge(key.partition, key)]) } })
         #expect(found.contains(.damaged) && found.isSubset(of: [nil, .damaged]), "\(found)")

@@ -8,29 +8,29 @@ import Testing
 @Suite struct CallQueueTests {
     private let start = ContinuousClock.now
 
-    @Test func `calls wait only behind two requests, and leave together when one ends`() {
+    @Test func `calls queue only behind two requests in flight, and are sent together when one completes`() {
         var queue = CallQueue<Int>()
-        let ids = (0..<3).map { _ in queue.startAlone(at: start) }
+        let ids = (0..<3).map { _ in queue.startSingleCallRequest(at: start) }
         #expect(ids == [1, 2, nil])
         for call in 0..<3 { queue.add(call, bytes: 10) }
         #expect(queue.takeRequest(at: start)?.calls == nil)
         queue.finish(2)
         #expect(queue.takeRequest(at: start)?.calls == [0, 1, 2])
-        #expect(queue.dueAt == nil)
+        #expect(queue.sendDeadline == nil)
     }
 
     @Test func `a stalled request delays others for 10 ms`() {
         var queue = CallQueue<Int>()
-        for _ in 0..<2 { _ = queue.startAlone(at: start) }
+        for _ in 0..<2 { _ = queue.startSingleCallRequest(at: start) }
         queue.add(0, bytes: 10)
-        #expect(queue.dueAt == start + .milliseconds(10))
+        #expect(queue.sendDeadline == start + .milliseconds(10))
         #expect([9, 10].map { queue.takeRequest(at: start + .milliseconds($0))?.calls } == [nil, [0]])
     }
 
     @Test(arguments: [(10, 64), (16 << 10, 3)])
-    func `a full request leaves at once`(bytes: Int, count: Int) {
+    func `a full request is sent immediately`(bytes: Int, count: Int) {
         var queue = CallQueue<Int>()
-        for _ in 0..<2 { _ = queue.startAlone(at: start) }
+        for _ in 0..<2 { _ = queue.startSingleCallRequest(at: start) }
         let sizes = (0..<2 * count).compactMap { call in
             queue.add(call, bytes: bytes)
             return queue.takeRequest(at: start)?.calls.count
@@ -59,7 +59,7 @@ import Testing
 
     private static func text(_ delivery: CombinedCall.Delivery) -> String {
         switch delivery {
-        case .alone: "alone"
+        case .sendIndividually: "alone"
         case .failure(let error): "\(error.kind)" + (error.mayHaveHappened ? "?" : "")
         case .result(let result, let leader):
             [
@@ -82,10 +82,11 @@ import Testing
         return task
     }
 
-    private func send(_ operations: [BatchOperation], _ reply: Reply) async throws -> ([String], StreamedBatch.Verdict?)
-    {
+    private func send(_ operations: [BatchOperation], _ reply: Reply) async throws -> (
+        [String], StreamedBatch.Assessment?
+    ) {
         let store = ScriptedStore(reply)
-        var (texts, verdict): ([String], StreamedBatch.Verdict?) = ([], nil)
+        var (texts, verdict): ([String], StreamedBatch.Assessment?) = ([], nil)
         try await store.whileListening { address in
             let calls = try operations.map(call)
             var tasks: [Task<String, Never>] = []
@@ -111,10 +112,10 @@ import Testing
                 "worker1",
                 "not applied no_quorum",
             ])
-        #expect(verdict == .worked)
+        #expect(verdict == .worthwhile)
     }
 
-    @Test func `each read gets its own outcome, and one that was cut off goes alone`() async throws {
+    @Test func `each read gets its own outcome, and one that did not fit is resent individually`() async throws {
         let reply = lines(
             #"{"index":0,"key":"a","status":200,"value":"/wA=","encoding":"base64","version":"1.2.3","expires_at":9}"#,
             problem(1, "b", 404, "not_found"), problem(2, "c", 413, "batch_answer_full"),
@@ -124,7 +125,7 @@ import Testing
                 == ["[255, 0] 9 worker1", "worker1", "alone", "unavailable electing"])
     }
 
-    @Test func `a write without a result is unknown, and never sent again`() async throws {
+    @Test func `a write without a result has an unknown outcome and is never resent`() async throws {
         #expect(try await send(puts, lines(writtenB, end: .missing(9))).0 == ["outcome unknown?", "1.2.3 worker1"])
         #expect(try await send(puts, .hangUp).0 == ["outcome unknown?", "outcome unknown?"])
         #expect(try await send(puts, lines(writtenB)).0 == ["not this store?", "1.2.3 worker1"])
@@ -135,22 +136,22 @@ import Testing
         }
     }
 
-    @Test func `calls go alone after the store has rejected their batch`() async throws {
+    @Test func `calls are sent individually after the store rejects their batch`() async throws {
         for (reply, expected) in [
-            (Reply.problem(403, "forbidden"), StreamedBatch.Verdict.notWorthwhile),
+            (Reply.problem(403, "forbidden"), StreamedBatch.Assessment.notWorthwhile),
             (.problem(400, "unknown_parameter"), .unsupported),
         ] {
             let (texts, verdict) = try await send(puts, reply)
             #expect(texts == ["alone", "alone"] && verdict == expected)
         }
-        for (code, expected) in [("overloaded", StreamedBatch.Verdict.notWorthwhile), ("electing", .worked)] {
+        for (code, expected) in [("overloaded", StreamedBatch.Assessment.notWorthwhile), ("electing", .worthwhile)] {
             let (texts, verdict) = try await send(puts, .problem(503, code, "not_applied"))
             #expect(texts == ["not applied", "not applied"] && verdict == expected)
         }
     }
 
     @Test(arguments: [(false, "not applied"), (true, "outcome unknown?")])
-    func `a cancelled write is sent only if that had begun`(isSent: Bool, expected: String) async throws {
+    func `a cancelled write is sent only if sending had already begun`(isSent: Bool, expected: String) async throws {
         let call = try call(puts[0])
         let task = await waiting(for: call)
         if isSent { #expect(call.markSent()) }
@@ -159,7 +160,7 @@ import Testing
         #expect(!call.markSent())
     }
 
-    @Test func `a server without streamed batches gets one empty batch, and every call alone`() async throws {
+    @Test func `a server without streamed batches gets one empty batch, and all calls individually`() async throws {
         let store = ScriptedStore(.problem(400, "unknown_parameter"))
         try await store.whileListening { address in
             let combiner = CallCombiner(Transport(Access()))
@@ -186,7 +187,7 @@ import Testing
                 try CombinedCall(.get("\($0) \($1)"), deadlines: (now + .milliseconds($1), now + .milliseconds($0))))
         }
         #expect(
-            CombinedCall.requests(for: calls, at: now).map { $0.map(\.operation.key) } == [
+            CombinedCall.groupIntoRequests(for: calls, at: now).map { $0.map(\.operation.key) } == [
                 ["10000 10000", "10200 10200", "9800 9800"], ["10000 5000"], ["5000 5000"],
             ])
     }

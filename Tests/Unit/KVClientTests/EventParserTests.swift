@@ -15,12 +15,12 @@ import Testing
 
         """
 
-    @Test(arguments: [1, 2, 7, 1_000]) func eventsComeOutWhateverPiecesTheyArriveIn(length: Int) {
+    @Test(arguments: [1, 2, 7, 1_000]) func eventsAreParsedRegardlessOfChunkSize(length: Int) {
         var parser = EventParser()
         var events: [EventParser.Event] = []
         let bytes = Array(Self.text.utf8)
         for start in stride(from: 0, to: bytes.count, by: length) {
-            events += parser.take(bytes[start..<min(start + length, bytes.count)]) ?? []
+            events += parser.parse(bytes[start..<min(start + length, bytes.count)]) ?? []
         }
         #expect(
             events == [

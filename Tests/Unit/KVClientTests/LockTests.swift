@@ -57,7 +57,7 @@ import Testing
         }
     }
 
-    @Test func `the release reports a loss`() async throws {
+    @Test func `releasing a lost lock reports the loss`() async throws {
         try await ScriptedStore(acquired, notOwner).whileListening { address in
             let error = await #expect(throws: StoreError.self) {
                 try await StoreClient(address).withLock("job") { _ in }

@@ -7,12 +7,12 @@ import Testing
         ("127.0.0.1:8000", "http://127.0.0.1:8000"), ("http://h:1/", "http://h:1"), ("HTTPS://h:1", "https://h:1"),
         (" \"http://h:1\"\n", "http://h:1"), ("https://proxy/store/", "https://proxy/store"),
     ])
-    func `what people paste is understood`(_ text: String, _ url: String) throws {
+    func `common forms of a pasted address are accepted`(_ text: String, _ url: String) throws {
         #expect(try ServerAddress(text).url == url)
     }
 
     @Test(arguments: ["", "http://", "ftp://h:1", "http://a:1,http://b:1", "http://h:1/#/keys", "http://h:1 x"])
-    func `what is no address is named`(_ text: String) {
+    func `an invalid address is rejected`(_ text: String) {
         #expect(throws: StoreError.self) { try ServerAddress(text) }
     }
 
@@ -25,7 +25,7 @@ import Testing
         ("http://127.0.0.256:1", false),
         ("http://127.8.9.10:1", true),
     ])
-    func `only addresses of this machine need no encryption for a token`(_ text: String, _ isLocal: Bool) throws {
-        #expect(try ServerAddress(text).isLocal == isLocal)
+    func `only local addresses may receive a token without TLS`(_ text: String, _ isLocal: Bool) throws {
+        #expect(try ServerAddress(text).isLoopback == isLocal)
     }
 }

@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct ServerSelectorTests {
     private let start = ContinuousClock.now
-    private let refused = StoreError(.unavailable, "connection refused")
+    private let connectionRefused = StoreError(.unavailable, "connection refused")
     private let key: Key
     private let controller: ServerAddress
     private let nodes: [ServerAddress]
@@ -30,7 +30,7 @@ import Testing
                 MapDocument.Node(name: $0, id: 1, address: "\($0):1", peerAddress: "", zone: "", draining: false)
             },
             partitions: leaders.map { .init(partition: 0, epoch: 1, members: [], previous: nil, leader: $0) })
-        return selector.topology.take(map, from: controller, access: Access())
+        return selector.topology.adoptMap(map, from: controller, access: Access())
     }
 
     private mutating func expect(
@@ -39,7 +39,9 @@ import Testing
     ) {
         let now = start + .milliseconds(milliseconds)
         let step = selector.step(
-            .init(key: key, requiresRecentResponse: requiresRecentResponse, began: now, headStart: .milliseconds(100)),
+            .init(
+                key: key, requiresRecentResponse: requiresRecentResponse, startedAt: now,
+                probeWaitTimeout: .milliseconds(100)),
             now)
         probes = step.probes
         #expect(step.decision == decision, sourceLocation: sourceLocation)
@@ -48,7 +50,7 @@ import Testing
 
     @Test mutating func `a discovered leader is used only after it confirms the cluster ID`() {
         expect(.wait, at: 0, probing: [nodes[0]])
-        #expect(probes.map(\.requiredID) == ["7"])
+        #expect(probes.map(\.requiredClusterID) == ["7"])
         expect(.wait, at: 99)
         expect(.use(controller), at: 100)
         selector.recordProbe(nodes[0], nil, start)
@@ -63,18 +65,18 @@ import Testing
     }
 
     @Test mutating func `a failed leader is probed in the background with a growing backoff`() {
-        for _ in 0..<2 { selector.recordFailure(nodes[0], refused, start) }
+        for _ in 0..<2 { selector.recordFailure(nodes[0], connectionRefused, start) }
         expect(.use(controller), at: 249)
         expect(.use(controller), at: 250, probing: [nodes[0]])
-        selector.recordProbe(nodes[0], refused, start + .milliseconds(250))
+        selector.recordProbe(nodes[0], connectionRefused, start + .milliseconds(250))
         expect(.use(controller), at: 749)
         expect(.use(controller), at: 750, probing: [nodes[0]])
     }
 
     @Test mutating func `a degraded server is a last resort but another cluster is not`() {
-        selector.recordFailure(controller, refused, start)
+        selector.recordFailure(controller, connectionRefused, start)
         for node in nodes { selector.recordFailure(node, StoreError(.unavailable, "", code: "wrong_cluster"), start) }
-        expect(.fail(refused), at: 0)
+        expect(.fail(connectionRefused), at: 0)
         selector.recordFailure(nodes[1], StoreError(.unavailable, "", code: "not_ready"), start)
         expect(.use(nodes[1]), at: 0)
     }
@@ -89,7 +91,7 @@ import Testing
 
     @Test mutating func `an invalid map is ignored and one without an ID adds no addresses`() {
         let results = [takeMap(leaders: []), takeMap(leaders: ["n2", "n2", "n2"])]
-        #expect(results == [false, false] && selector.topology.leader(of: key) == [nodes[0]])
+        #expect(results == [false, false] && selector.topology.leaderAddresses(of: key) == [nodes[0]])
         _ = takeMap(id: nil)
         expect(.use(controller), at: 0)
     }

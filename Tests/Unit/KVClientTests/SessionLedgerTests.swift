@@ -20,17 +20,17 @@ import Testing
         return ledger
     }
 
-    @Test func `a hung retry costs only its own key, one TTL after its last write was sent`() throws {
+    @Test func `a hung retry loses only its own key, one TTL after its last write was sent`() throws {
         var ledger = try ledger(keys: 2)
         let due = start + .seconds(3)
-        #expect(ledger.nextRenewal == due)
+        #expect(ledger.nextRenewalAt == due)
         let both = ledger.beginRenewals(due)
         ledger.finish(both, [.failed(StoreError(.notApplied, "down")), .held(receipt: "b")], sentAt: due, due)
         let retry = ledger.beginRenewals(start + .seconds(4))
         #expect(retry.map(\.key) == [keys[0]])
         #expect(ledger.beginRenewals(start + .seconds(6)) == [SessionStep(key: keys[1], action: .renew(receipt: "b"))])
         ledger.finish(retry, [.held(receipt: "c")], sentAt: start + .seconds(4), start + .seconds(9))
-        #expect(ledger.lost.map(\.description) == ["k0 was not confirmed in time (down)"])
+        #expect(ledger.lostKeys.map(\.description) == ["k0 was not confirmed in time (down)"])
     }
 
     @Test(arguments: [StoreError.Kind.outcomeUnknown, .notApplied])
@@ -43,7 +43,7 @@ import Testing
             ledger.finish(ledger.beginRenewals(now), [result], sentAt: now, now)
         }
         #expect(ledger.beginRenewals(now).map(\.action) == (kind == .notApplied ? [] : [.renew(receipt: "b")]))
-        #expect(ledger.lost.map(\.reason) == (kind == .notApplied ? [.replaced] : []))
+        #expect(ledger.lostKeys.map(\.reason) == (kind == .notApplied ? [.replaced] : []))
     }
 
     @Test func `keys and requests are limited`() throws {
@@ -52,14 +52,14 @@ import Testing
         #expect(try ledger.beginPuts(values(20, bytes: 64 << 10), start).get().count == 7)
     }
 
-    @Test func `generated faults never hide a loss or invent one`() throws {
+    @Test func `generated faults never cause an unreported or falsely reported loss`() throws {
         var reasons: Set<LostKey.Reason> = []
         var adoptions = 0
         for seed: UInt64 in 0..<40 {
             var world = SessionWorld(seed: seed, keys: Array(keys.prefix(4)))
             for _ in 0..<400 {
                 try world.step()
-                reasons.formUnion(world.ledger.lost.map(\.reason))
+                reasons.formUnion(world.ledger.lostKeys.map(\.reason))
             }
             try world.leave()
             adoptions += world.adoptions
@@ -155,7 +155,7 @@ private struct SessionWorld {
                 try #require(result != .gone && result != .replaced, "seed \(seed)")
                 if case .outdated = result { adoptions += 1 }
             } else {
-                let loss = try #require(ledger.lost.first { $0.key == step.key.description }, "seed \(seed)")
+                let loss = try #require(ledger.lostKeys.first { $0.key == step.key.description }, "seed \(seed)")
                 try #require(loss.reason == .unconfirmed || disturbed.contains(step.key), "seed \(seed): \(loss)")
             }
         }

@@ -29,7 +29,7 @@ import Testing
     private func put(_ client: StoreClient) async throws(StoreError) { try await client.put("k", "v".utf8) }
     private func get(_ client: StoreClient) async throws(StoreError) { _ = try await client.get("k") }
 
-    @Test func `a login page in place of the store gets no write`() async throws {
+    @Test func `no write is sent to a server that returns a login page`() async throws {
         let store = ScriptedStore(greeting: .login, .login)
         try await store.whileListening { address in
             let error = await #expect(throws: StoreError.self) {
@@ -44,7 +44,7 @@ import Testing
         Reply.login, Reply(status: 302, headers: [("location", "/login")]), Reply(status: 204),
         .json("{}", status: 403), .json("{}"), .written("another"), .written("k", "none"),
     ])
-    func `what another service answers to a write is no success, and says nothing of its outcome`(
+    func `another service's response to a write is not a success, and leaves the outcome unknown`(
         _ reply: Reply
     ) async throws {
         let (error, requests) = try await failure([reply], put)
@@ -55,11 +55,12 @@ import Testing
         Reply.login, .json("{}"), Reply(status: 404, headers: [("content-type", "text/html")]),
         Reply(headers: [("content-type", "application/octet-stream")], body: "without a version"),
     ])
-    func `what another service answers to a read is neither a value nor its absence`(_ reply: Reply) async throws {
+    func `another service's response to a read is not treated as a value or a missing key`(_ reply: Reply) async throws
+    {
         #expect(try await failure([reply], get).error?.kind == .notThisStore)
     }
 
-    @Test func `a gateway's error leaves a write unknown`() async throws {
+    @Test func `a gateway error leaves the outcome of a write unknown`() async throws {
         let gateway = Reply(status: 502, headers: [("content-type", "text/html")], body: "<html>")
         let (error, requests) = try await failure([gateway], put)
         #expect(error?.kind == .outcomeUnknown && requests == 1)
@@ -84,12 +85,12 @@ import Testing
         #expect(error?.kind == .outcomeUnknown && error?.mayHaveHappened == true && requests == 1)
     }
 
-    @Test func `a write without an answer in time is unknown, a read unavailable`() async throws {
+    @Test func `a timed-out write has an unknown outcome, and a timed-out read is unavailable`() async throws {
         #expect(try await failure([.silence], timeout: .seconds(1), put).error?.kind == .outcomeUnknown)
         #expect(try await failure([.silence], timeout: .milliseconds(200), get).error?.kind == .unavailable)
     }
 
-    @Test func `a read is sent again whatever happened to it`() async throws {
+    @Test func `a read is retried regardless of how it failed`() async throws {
         let store = ScriptedStore(
             .hangUp, .problem(504, "timeout"), Reply(headers: Reply.value("").headers, body: "val", end: .missing(2)),
             .value("value"))
@@ -100,7 +101,7 @@ import Testing
         #expect(store.requests.count == 4)
     }
 
-    @Test func `the store's refusals are told apart`() async throws {
+    @Test func `the store's rejections map to the matching error kinds`() async throws {
         let kinds: [(Reply, StoreError.Kind)] = [
             (.problem(412, "condition_failed", "not_applied", version: "1.2.3"), .conflict),
             (.problem(401, "unauthorized", "not_applied"), .refused),
@@ -116,7 +117,7 @@ import Testing
         #expect(error == nil)
     }
 
-    @Test func `nobody to ask leaves nothing unknown`() async throws {
+    @Test func `a write is reported as not applied if no server is reachable`() async throws {
         // Nothing listens on the port of a server that has stopped.
         var free = ""
         try await ScriptedStore(.hangUp).whileListening { free = $0 }
@@ -142,7 +143,7 @@ import Testing
         #expect(store.requests.count == 1)
     }
 
-    @Test func `what is malformed is not sent`() async throws {
+    @Test func `a malformed request is not sent`() async throws {
         let store = ScriptedStore(.written("k"))
         try await store.whileListening { address in
             let client = try StoreClient(address)
@@ -160,7 +161,7 @@ import Testing
         #expect(throws: StoreError.self) { try StoreClient("http://10.0.0.1:1", access: Access(token: "abc")) }
     }
 
-    @Test func `a batch repeats what was not applied, and keeps the order of one key`() async throws {
+    @Test func `a batch retries unapplied operations and preserves per-key order`() async throws {
         let done = #""status":200,"version":"1.2.3","acks":2,"required":2}"#
         func failed(_ outcome: String) -> String {
             """
@@ -181,7 +182,7 @@ import Testing
         #expect(store.requests.count == 2)
     }
 
-    @Test func `a transaction tells which operations ran, and is sent again only if nothing can have happened`()
+    @Test func `a transaction reports which operations ran, and is retried only if it was not applied`()
         async throws
     {
         let written = #"{"op":"put","key":"{a}x","status":200,"version":"1.2.3","acks":2,"required":2}"#

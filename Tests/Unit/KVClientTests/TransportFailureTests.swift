@@ -18,11 +18,13 @@ import Testing
         BoringSSLError.syscallError, ChannelError.eof, CancellationError(), NIOTooManyBytesError(maxBytes: 1),
     ]
 
-    @Test(arguments: unsent.indices) func `what was never connected was never sent`(_ index: Int) {
+    @Test(arguments: unsent.indices) func `a request whose connection was never established is classified as unsent`(
+        _ index: Int
+    ) {
         #expect(TransportFailure(Self.unsent[index]).isUnsent, "\(Self.unsent[index])")
     }
 
-    @Test(arguments: perhapsSent.indices) func `a connection that broke may have carried it`(_ index: Int) {
+    @Test(arguments: perhapsSent.indices) func `a request whose connection broke may have been sent`(_ index: Int) {
         let silence = TransportFailure(Self.perhapsSent[index])
         #expect(!silence.isUnsent && !silence.isUntrusted, "\(Self.perhapsSent[index])")
     }

@@ -6,25 +6,25 @@ import Testing
 @Suite struct ViewStateTests {
     private func loaded(_ keys: [String]) -> ViewState {
         var state = ViewState(maximumBytes: 300, maximumTombstones: 2)
-        state.take(.reset(position: "0"))
-        state.take(page: keys.map { Entry(key: $0, value: [], version: .zero, expiresAt: 1) }, isLast: true, after: 1)
+        state.apply(.reset(position: "0"))
+        state.apply(page: keys.map { Entry(key: $0, value: [], version: .zero, expiresAt: 1) }, isLast: true, after: 1)
         _ = state.beginStream()
-        state.take(.heartbeat(position: "0", isBehind: false))
+        state.apply(.heartbeat(position: "0", isBehind: false))
         return state
     }
 
-    @Test func `keys differ by their bytes, outlive their expiry time, and are limited`() {
+    @Test func `view keys are compared bytewise, outlive their expiry time, and are limited in number`() {
         #expect(loaded(["\u{E9}", "e\u{301}"]).snapshot.count == 2)
         let state = loaded(["a", "b", "c"])
         #expect(state.isEnded && !state.isLoaded && state.error?.code == "view_too_large")
     }
 
     @Test(arguments: [false, true])
-    func `deletions are forgotten at a position, or cause a new listing`(hasPositions: Bool) {
+    func `tracked deletions are dropped at a stream position, or else force a new listing`(hasPositions: Bool) {
         var state = loaded(["kept"])
         for key in ["a", "b", "c"] {
-            state.take(.change(.delete) { Change(kind: .delete, key: key, version: .zero) })
-            state.take(.heartbeat(position: hasPositions ? key : nil, isBehind: false))
+            state.apply(.change(.delete) { Change(kind: .delete, key: key, version: .zero) })
+            state.apply(.heartbeat(position: hasPositions ? key : nil, isBehind: false))
         }
         #expect(state.isCurrent == hasPositions && state.needsNewStream != hasPositions)
         #expect(state.position == (hasPositions ? "c" : nil) && state.snapshot.count == 1)
@@ -32,11 +32,11 @@ import Testing
 
     @Test func `a repeated put does not revive a key, even if the server never reports being behind`() {
         var state = loaded(["a"])
-        state.take(.change(.delete) { Change(kind: .delete, key: "a", version: Version(ballot: .zero, sequence: 1)) })
+        state.apply(.change(.delete) { Change(kind: .delete, key: "a", version: Version(ballot: .zero, sequence: 1)) })
         state.endStream()
         _ = state.beginStream()
-        state.take(.heartbeat(position: "0", isBehind: false))
-        state.take(.change(.put) { Change(kind: .put, key: "a", version: .zero) })
+        state.apply(.heartbeat(position: "0", isBehind: false))
+        state.apply(.change(.put) { Change(kind: .put, key: "a", version: .zero) })
         #expect(state.snapshot["a"] == nil)
     }
 
@@ -82,7 +82,7 @@ private struct ViewWorld {
     mutating func step(isQuiet: Bool) throws {
         let before = (keys: visible, revision: view.revision)
         switch random.below(isQuiet ? 85 : 100) as Int {
-        case 0..<45: if !wire.isEmpty { view.take(wire.removeFirst()) }
+        case 0..<45: if !wire.isEmpty { view.apply(wire.removeFirst()) }
         case 45..<65 where sent < transactions.count:
             wire += transactions[sent].map { change in .change(change.kind) { change } }
             sent += 1
@@ -116,9 +116,9 @@ private struct ViewWorld {
         if listing.next < Self.keys.count {
             let key = Self.keys[listing.next]
             let page = states[transactions.count][key].map { [Entry(key: key, value: [], version: $0)] } ?? []
-            view.take(page: page, isLast: key == Self.keys.last, after: listing.reset)
+            view.apply(page: page, isLast: key == Self.keys.last, after: listing.reset)
         }
-        listing = (view.resets, listing.reset == view.resets ? listing.next + 1 : 0)
+        listing = (view.resetCount, listing.reset == view.resetCount ? listing.next + 1 : 0)
     }
 
     private mutating func connect() {

@@ -7,7 +7,7 @@ import Testing
 @Suite struct WatchTests {
     private let change = #"{"key":"jobs/1","value":"/w==","encoding":"base64","version":"1.2.3"}"#
 
-    @Test func `a watch goes on where it was when the connection ends`() async throws {
+    @Test func `a watch resumes from its position when the connection closes`() async throws {
         let store = ScriptedStore(
             .events("id: one\nevent: reset\ndata: {}\n\nid: two\nevent: heartbeat\ndata: {}\n\n"),
             .events("event: put\ndata: \(change)\n\nid: three\nevent: heartbeat\ndata: {}\n\n"),
@@ -30,7 +30,7 @@ import Testing
         #expect(store.requests.map { $0.headers.first(name: "last-event-id") } == [nil, "two", "three"])
     }
 
-    @Test func `a view asks for progress, and is not loaded while its stream is behind`() async throws {
+    @Test func `a view requests progress, and is not loaded while its stream is behind`() async throws {
         let store = ScriptedStore(
             .events("id: one\nevent: reset\ndata: {}\n\n", staysOpen: true),
             .json(#"{"keys":[],"prefixes":[],"incomplete":[]}"#),
@@ -44,7 +44,7 @@ import Testing
         #expect(store.requests.last?.headers["accept"] == ["text/event-stream;progress=true"])
     }
 
-    @Test func `a position that nobody knows begins again`() async throws {
+    @Test func `a watch restarts with a reset if its position is unknown`() async throws {
         let store = ScriptedStore(
             .problem(400, "bad_event_id"), .events("id: new\nevent: reset\ndata: {}\n\n"), .silence)
         try await store.whileListening { address in
@@ -69,7 +69,7 @@ import Testing
         }
     }
 
-    @Test func `what is no watch is said so`() async throws {
+    @Test func `a response that is not a valid watch stream is reported as an error`() async throws {
         for reply in [
             ScriptedStore.Reply.login, .json("{}"), .problem(403, "forbidden"), .events("event: put\ndata: []\n\n"),
         ] {

@@ -23,7 +23,7 @@ import Testing
 
     private func check(_ text: String) throws(ConfigurationProblems) -> ConfigurationProblems? {
         try BackendCheck.load(
-            text: text, source: "test", knownBackends: BackendRegistry.standard, isLocal: ThisMachine.has
+            text: text, source: "test", knownBackends: BackendRegistry.standard, isLocal: ThisMachine.hasAddress
         ).warnings
     }
 
@@ -54,7 +54,8 @@ import Testing
 
     @Test func `init chooses lmdb, outside the directories of the built-in cluster`() throws {
         let cluster = try ClusterConfiguration.load(
-            text: MakeConfiguration.parse([]).text, source: "test", knownBackends: BackendRegistry.standard)
+            text: MakeConfiguration.parse([]).configurationText, source: "test", knownBackends: BackendRegistry.standard
+        )
         #expect(cluster.nodes.map(\.backend.type) == ["lmdb", "lmdb", "lmdb"])
         #expect(cluster.nodes[0].backend.path == "data/demo/worker1")
         #expect(cluster.controller?.backend.path == "data/demo/controller")
@@ -62,10 +63,10 @@ import Testing
 
     @Test(arguments: ["lmdb", "sqlite", "file", "memory"])
     func `init writes a file that passes the check`(backend: String) throws {
-        #expect(try check(MakeConfiguration.parse(["--backend", backend]).text) == nil)
+        #expect(try check(MakeConfiguration.parse(["--backend", backend]).configurationText) == nil)
     }
 
-    @Test func `a joining node takes the most common backend if it can`() throws {
+    @Test func `a joining node uses the most common backend if it can`() throws {
         let text = text(["lmdb", "file", "sqlite", "file", "sqlite"].map { #""type": "\#($0)""# })
         let cluster = try ClusterConfiguration.load(text: text, source: "test", knownBackends: BackendRegistry.standard)
         #expect(try JoinConfiguration(text: JoinConfiguration.template(of: cluster), source: "").backendType == "file")
@@ -76,7 +77,7 @@ import Testing
         #expect(NodeJoin.defaultBackend(cluster: "lmdb", options: ["readers"]) == "sqlite")
     }
 
-    @Test func `the list shows the declarations`() throws {
+    @Test func `the backend list shows the option declarations`() throws {
         let entries = try ListBackends.parse([]).entries().filter { $0.type == "sqlite" }
         let row = ListBackends.tables(entries).options.rows.first
         #expect(row == ["sqlite", "readers", "an integer from 1 to 64", "16", "the number of read connections"])

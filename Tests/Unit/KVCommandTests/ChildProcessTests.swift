@@ -9,7 +9,7 @@ import Testing
         func add(_ line: Substring) { all.withLock { $0.append(String(line)) } }
     }
 
-    @Test func `lines of both outputs arrive, the last one without a line end too`() async throws {
+    @Test func `stdout and stderr lines are delivered, including a last line without a newline`() async throws {
         let lines = Lines()
         let child = try ChildProcess(
             executable: "/bin/sh", arguments: ["-c", "echo one; echo two >&2; printf three"], onLine: lines.add)
@@ -17,14 +17,14 @@ import Testing
         #expect(lines.all.withLock { $0 } == ["one", "two", "three"])
     }
 
-    @Test func `a status and a signal are told apart`() async throws {
+    @Test func `an exit status is distinguished from a signal`() async throws {
         let status = try ChildProcess(executable: "/bin/sh", arguments: ["-c", "exit 7"]) { _ in }
         #expect(await status.termination == .status(7))
         let killed = try ChildProcess(executable: "/bin/sh", arguments: ["-c", "kill -9 $$"]) { _ in }
         #expect(await killed.termination == .signal(9))
     }
 
-    @Test func `a child that was told to stop sees the end of its input`() async throws {
+    @Test func `stopping a child closes its standard input`() async throws {
         let lines = Lines()
         let child = try ChildProcess(
             executable: "/bin/sh", arguments: ["-c", "trap '' TERM; echo ready; cat; exit 3"], onLine: lines.add)
@@ -36,7 +36,7 @@ import Testing
         child.forceKill()
     }
 
-    @Test func `a child that does not stop can be destroyed`() async throws {
+    @Test func `a child that does not stop can be killed`() async throws {
         let child = try ChildProcess(
             executable: "/bin/sh", arguments: ["-c", "trap '' TERM; while :; do sleep 1; done"]
         ) {
@@ -46,7 +46,7 @@ import Testing
         #expect(await child.termination == .signal(9))
     }
 
-    @Test func `a program that is missing is said so`() {
+    @Test func `a missing executable is reported`() {
         #expect(throws: CommandFailure.self) {
             try ChildProcess(executable: "/nonexistent/kv", arguments: []) { _ in }
         }

@@ -7,12 +7,12 @@ import Testing
 @testable import kv
 
 @Suite struct ClientTests {
-    @Test func `keys are escaped so that no byte means anything in a path`() {
+    @Test func `keys are percent-encoded so that no byte is special in a path`() {
         #expect("a/../b c%?#.é".percentEncoded == "a%2F%2E%2E%2Fb%20c%25%3F%23%2E%C3%A9")
         #expect("Az09-_~".percentEncoded == "Az09-_~")
     }
 
-    @Test func `a target holds key, timeout and the parameters that have a value`() throws {
+    @Test func `a request target contains the key, the timeout and the parameters that are set`() throws {
         let get = try #require(try KV.parseAsRoot(["get", "--timeout", "70", "a b"]) as? Get)
         #expect(try get.target.target(get.key, [("node", nil), ("ttl", "5")]) == "/kv/a%20b?timeout=70&ttl=5")
     }
@@ -32,16 +32,16 @@ import Testing
         #expect(ValueSource("") == .text(""))
     }
 
-    @Test func `a value of the terminal may be a lone dash`() throws {
+    @Test func `a lone dash as the value argument means standard input`() throws {
         let put = try #require(try KV.parseAsRoot(["put", "key", "-"]) as? Put)
         #expect(put.value.map(ValueSource.init) == .standardInput)
     }
 
-    @Test func `a file that is missing is said so`() {
+    @Test func `a missing file is reported`() {
         #expect(throws: CommandFailure.self) { try ValueSource("@/nonexistent/file").bytes() }
     }
 
-    @Test func `a table is aligned and can't command the terminal`() {
+    @Test func `a table is aligned and escapes terminal control characters`() {
         var table = Table("key", "value")
         table.add("long key", "v")
         table.add("k", "\u{1B}[2J")
@@ -50,13 +50,13 @@ import Testing
                 == "KEY       VALUE\nlong key  v\nk         \\u{1b}[2J\n")
     }
 
-    @Test func `excluding conditions are wrong usage`() {
+    @Test func `mutually exclusive conditions are a usage error`() {
         #expect(throws: (any Error).self) {
             try KV.parseAsRoot(["put", "k", "v", "--if-absent", "--if-version", "1.1.1"])
         }
     }
 
-    @Test func `a directory is the same wherever the next command is called`() throws {
+    @Test func `a backend directory is normalized to an absolute path`() throws {
         let here = FileManager.default.currentDirectoryPath
         let path = here == "/" ? "/data/w" : "\(here)/data/w"
         for text in ["data/w", "data/w/", "./data/../data//w", path] {
@@ -64,7 +64,7 @@ import Testing
             #expect(try BackendLocation("file:\(text)").path == path)
         }
         #expect(BackendLocation(type: "file", path: "/").path == "/")
-        #expect(throws: CommandFailure.self) { try BackendLocation.existing("") }
+        #expect(throws: CommandFailure.self) { try BackendLocation.readExisting("") }
     }
 
     @Test(arguments: [
@@ -73,11 +73,11 @@ import Testing
         (["--put", "a=1", "-"], false), (["--put", "a=1", "--keep-ttl"], true), (["--del", "a", "--keep-ttl"], false),
         (["--put", "a=1", "--keep-ttl", "--ttl", "5"], false),
     ])
-    func `a transaction is in options or in a file`(arguments: [String], isRight: Bool) {
+    func `a transaction is specified either with options or in a file`(arguments: [String], isRight: Bool) {
         #expect((try? KV.parseAsRoot(["txn"] + arguments)) is Transact == isRight, "\(arguments)")
     }
 
-    @Test func `negative amounts go behind two dashes`() throws {
+    @Test func `a negative amount is accepted after two dashes`() throws {
         let increment = try #require(try KV.parseAsRoot(["incr", "--", "k", "-3"]) as? Increment)
         #expect(increment.by == -3)
     }

@@ -19,7 +19,7 @@ import Testing
         #expect(both.message == "the request failed at every endpoint that was tried:\n  a is down\n  b is down")
         let third = CommandFailure(.error, "c is down")
         #expect(CommandFailure(combining: [both, third, third]).message == both.message + "\n  c is down")
-        #expect(Output.clauses(["It is down.", "start it"]) == "It is down; start it")
+        #expect(Output.joinSentences(["It is down.", "start it"]) == "It is down; start it")
     }
 
     @Test(arguments: [
@@ -29,7 +29,7 @@ import Testing
         (404, "not_a_member", .error), (404, "unknown_node", .error), (404, "unknown_path", .error),
         (500, "internal", .outcomeUnknown),
     ])
-    func `a status and its problem become an exit code`(
+    func `an HTTP status and problem code map to an exit code`(
         _ status: Int, _ word: String, _ code: CommandFailure.Code
     ) throws {
         let problem = try #require(self.problem(#"{"title":"T","detail":"d","code":"\#(word)"}"#))
@@ -46,7 +46,7 @@ import Testing
         (200, CommandFailure.Code.outcomeUnknown), (302, .error), (403, .error), (404, .error), (500, .outcomeUnknown),
         (502, .outcomeUnknown), (504, .outcomeUnknown),
     ])
-    func `what another server says is neither a key's absence nor a known outcome`(
+    func `a foreign server's response is never treated as a missing key or a successful write`(
         _ status: Int, _ code: CommandFailure.Code
     ) {
         let response = ServerResponse(status: status, body: Array("<html>".utf8), headers: ["server": "nginx"])
@@ -59,12 +59,12 @@ import Testing
         (503, true), (504, true), (507, true), (400, false), (403, false), (404, false), (409, false), (412, false),
         (413, false), (500, false),
     ])
-    func `what the server refuses for now may pass, what is wrong may not`(_ status: Int, _ isTransient: Bool) throws {
+    func `temporary rejections are transient, and other errors are not`(_ status: Int, _ isTransient: Bool) throws {
         let problem = try #require(self.problem(#"{"title":"T","code":"electing"}"#))
         #expect(Endpoint.failure(status: status, problem, isWrite: true).isTransient == isTransient)
     }
 
-    @Test func `no other attempt finds another address, or a shorter answer`() {
+    @Test func `an invalid address or an oversized response is not transient, but a timeout is`() {
         let client = Endpoint(url: "h:1", timeout: .seconds(1))
         for error in [HTTPClientError.invalidURL, .emptyHost, .emptyScheme] {
             let failure = client.failure(TransportFailure(error), isWrite: true)
@@ -88,22 +88,22 @@ import Testing
         }
     }
 
-    @Test func `a problem is said as title, detail and outcome`() {
+    @Test func `a problem is summarized as title, detail and outcome`() {
         let problem = problem(#"{"title":"Service Unavailable","detail":"1 of 2","outcome":"not_applied","x":1}"#)
         #expect(problem?.summary == "Service Unavailable: 1 of 2 (nothing was written)")
     }
 
     @Test(arguments: ["", "<html>", "[]", "{}", #"{"title":5}"#])
-    func `what is no problem document is none`(_ body: String) {
+    func `an invalid problem document is not parsed`(_ body: String) {
         #expect(problem(body) == nil)
     }
 
-    @Test func `storage errors are told with their place and cause`() {
+    @Test func `storage errors are reported with their path and cause`() {
         let error = StorageError(.inUse, "process 7 uses the data folder", cause: "EAGAIN", path: "data/w")
         #expect(CommandFailure(error)?.message == "process 7 uses the data folder [data/w] (EAGAIN)")
     }
 
-    @Test func `wrong usage is left to the parser`() throws {
+    @Test func `usage errors are left to the parser`() throws {
         let error = #expect(throws: (any Error).self) { try KV.parseAsRoot(["put"]) }
         #expect(try CommandFailure(#require(error)) == nil)
         #expect(try KV.exitCode(for: #require(error)).rawValue == 64)

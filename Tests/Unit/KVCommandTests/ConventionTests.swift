@@ -29,16 +29,16 @@ import Testing
         }
     }
 
-    @Test func `bare numbers keep their unit`() throws {
+    @Test func `bare numbers use the option's default unit`() throws {
         let put = try #require(try parse("put k v --timeout 70 --ttl 70") as? Put)
-        #expect(put.target.timeout == 70 && put.ttl?.seconds == 70)
+        #expect(put.target.timeoutMilliseconds == 70 && put.ttl?.seconds == 70)
         #expect(try (parse("status --wait 2") as? Status)?.wait?.seconds == 2)
         #expect(try (parse("bench cluster h:1 --timeout 7") as? BenchCluster)?.timeout.seconds == 7)
     }
 
     @Test func `client options can precede the command`() throws {
         let put = try #require(try parse("--url a:1,b:2, --timeout=2s put -- k --url") as? Put)
-        #expect(put.target.urls == ["a:1", "b:2"] && put.target.timeout == 2_000 && put.value == "--url")
+        #expect(put.target.urls == ["a:1", "b:2"] && put.target.timeoutMilliseconds == 2_000 && put.value == "--url")
         #expect(try (parse("--url a snapshot save f") as? SaveSnapshot)?.target.urls == ["a"])
         #expect(try (parse("--url a upgrade") as? Upgrade.Show)?.target.urls == ["a"])
     }
@@ -76,16 +76,16 @@ import Testing
         check(KV.self)
     }
 
-    @Test func `the first help fits one screen, and the complete one has every command`() throws {
-        let lines = try #require(Overview.text(for: ["--help"])).split(
+    @Test func `the default help fits one screen, and the complete help lists every command`() throws {
+        let lines = try #require(HelpOverview.text(for: ["--help"])).split(
             separator: "\n", omittingEmptySubsequences: false)
         #expect(lines.count <= 30 && lines.allSatisfy { $0.count <= 80 })
         #expect(lines.contains("  get       Print the value of a key."))
-        let complete = try #require(Overview.text(for: ["help", "all"]))
+        let complete = try #require(HelpOverview.text(for: ["help", "all"]))
         for command in KV.children where command.configuration.shouldDisplay {
-            #expect(complete.contains("\n  \(command.spelling)"), "\(command)")
+            #expect(complete.contains("\n  \(command.commandLineName)"), "\(command)")
         }
-        #expect(Overview.text(for: ["help", "get"]) == nil && Overview.text(for: ["get", "--help"]) == nil)
+        #expect(HelpOverview.text(for: ["help", "get"]) == nil && HelpOverview.text(for: ["get", "--help"]) == nil)
     }
 
     @Test(arguments: [
@@ -97,7 +97,7 @@ import Testing
         #expect(error?.message.contains(hint) == true)
     }
 
-    @Test func `the version comes first and is not an option of writes`() throws {
+    @Test func `--version is a top-level option and is rejected on writes`() throws {
         let version = try #require(try parse("--version") as? kv.Version)
         #expect(
             version.text(commit: "0123456789abcdef", isOptimized: true)
@@ -112,9 +112,9 @@ import Testing
         let pipe = Pipe()
         try pipe.fileHandleForWriting.write(contentsOf: Data([0, 255, 10]))
         try pipe.fileHandleForWriting.close()
-        #expect(try ValueSource.omitted(from: pipe.fileHandleForReading.fileDescriptor) == [0, 255, 10])
+        #expect(try ValueSource.readOmittedValue(from: pipe.fileHandleForReading.fileDescriptor) == [0, 255, 10])
         #expect(throws: ValidationError.self) {
-            try ValueSource.omitted(from: pipe.fileHandleForReading.fileDescriptor)
+            try ValueSource.readOmittedValue(from: pipe.fileHandleForReading.fileDescriptor)
         }
     }
 
@@ -174,10 +174,10 @@ import Testing
         func check(_ command: any ParsableCommand.Type, _ title: String) {
             let usage = KV.usageString(for: command) + " "
             #expect(usage.hasPrefix(title + " ") && page.contains(".SS \(title)\n"), "\(title)")
-            for child in command.children { check(child, "\(title) \(child.spelling)") }
+            for child in command.children { check(child, "\(title) \(child.commandLineName)") }
         }
         for command in KV.children where command.configuration.shouldDisplay {
-            check(command, "kv \(command.spelling)")
+            check(command, "kv \(command.commandLineName)")
         }
         for title in ["SYNOPSIS", "ENVIRONMENT", "FILES"] { #expect(page.contains(".SH \(title)\n")) }
         #expect(page.contains(".TP\n\\fB\\-\\-if\\-version <version>\\fR\nWrite only if the key has this version.\n"))

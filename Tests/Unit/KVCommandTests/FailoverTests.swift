@@ -40,7 +40,7 @@ import Testing
     func `a read fails over after the probe, and later requests follow it`(reply: Reply) async throws {
         let (bad, good) = try await (FakeServer(reply), FakeServer(.json("42")))
         let client = client(bad, good)
-        #expect(try await client.document("/keys", as: Int.self) == 42)
+        #expect(try await client.fetchDocument("/keys", as: Int.self) == 42)
         _ = try await client.request(.post, "/kv/k")
         #expect(good.requests == ["GET /keys", "POST /kv/k"])
         #expect(!bad.requests.contains("POST /kv/k"))
@@ -63,7 +63,7 @@ import Testing
     }
 
     @Test(arguments: [EndpointProbe.Destination.controller, .node("w2")], ["a1", "b2"])
-    func `a node is followed only to its own controller`(destination: EndpointProbe.Destination, id: String)
+    func `only a controller of the node's own cluster is used`(destination: EndpointProbe.Destination, id: String)
         async throws
     {
         let controller = try await FakeServer(health: .json(#"{"cluster":"demo","cluster_id":"\#(id)"}"#))

@@ -27,7 +27,7 @@ import Testing
 
     @Test func `an expired CA takes precedence over the server's certificate`() {
         func problem(_ server: Int?, _ authority: Int?) -> String {
-            CertificateDates.problem(serverExpiry: server, authorityExpiry: authority, now: 100) ?? "none"
+            CertificateDates.expiryMessage(serverExpiry: server, caExpiry: authority, now: 100) ?? "none"
         }
         #expect([problem(101, 101), problem(nil, nil)] == ["none", "none"])
         #expect(problem(60, 101).hasPrefix("it expired at 1970-01-01T00:01:00Z"))

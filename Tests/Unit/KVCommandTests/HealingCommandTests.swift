@@ -17,21 +17,21 @@ import Testing
     @Test(arguments: [(404, "restore", false), (403, "save", false), (403, "restore", true), (503, "save", true)])
     func `a failed report is a warning unless the server is too old`(status: Int, action: String, warns: Bool) {
         var failure = CommandFailure(.error, "no")
-        failure.status = status
+        failure.httpStatus = status
         let expected = "warning: cannot record this \(action) in the audit trail: no"
         #expect(SnapshotReport.warning(for: failure, action: action) == (warns ? expected : nil))
     }
 
-    @Test func `a piece of work is one sentence`() {
+    @Test func `a repair or rebalance is summarized in one line`() {
         let work = PartitionsDocument.Work(
             kind: "repair", node: "worker1", partitions: 48, partitionsLeft: 12, keys: 3_600, bytes: 360_000,
             runningMs: 4_250, msLeft: 12_345)
         #expect(
-            Moves.line(work)
+            Moves.progressLine(work)
                 == "repair of worker1: 36 of 48 partitions, 3600 keys, 360000 bytes in 4.2 s, about 12 s left")
         let first = PartitionsDocument.Work(
             kind: "rebalance", node: nil, partitions: 4, partitionsLeft: 4, keys: 0, bytes: 0, runningMs: 0, msLeft: nil
         )
-        #expect(Moves.line(first) == "rebalance: 0 of 4 partitions, 0 keys, 0 bytes in 0.0 s")
+        #expect(Moves.progressLine(first) == "rebalance: 0 of 4 partitions, 0 keys, 0 bytes in 0.0 s")
     }
 }

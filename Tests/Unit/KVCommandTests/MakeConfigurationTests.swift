@@ -13,10 +13,11 @@ import Testing
             (["--hosts", "10.0.0.1", "10.0.0.2", "--name", "prod"], 2, "/etc/kv/security"),
             (["--hosts", "10.0.0.1", "--security-dir", "/srv/tls"], 1, "/srv/tls"),
         ] as [([String], Int, String?)])
-    func `the first configuration is right`(_ arguments: [String], _ nodes: Int, _ security: String?) throws {
+    func `the generated configuration is valid`(_ arguments: [String], _ nodes: Int, _ security: String?) throws {
         let command = try #require(try KV.parseAsRoot(["init"] + arguments) as? MakeConfiguration)
         let configuration = try ClusterConfiguration.load(
-            text: command.text, source: "test", overrides: Overrides(), knownBackends: BackendRegistry.standard)
+            text: command.configurationText, source: "test", overrides: Overrides(),
+            knownBackends: BackendRegistry.standard)
         #expect(configuration.nodes.count == nodes)
         #expect(configuration.securityDirectory == security)
         let addresses = configuration.nodes.flatMap { ["\($0.listen)", "\($0.peerListen)"] }
@@ -27,7 +28,7 @@ import Testing
     func `the number of partitions suits the nodes, unless it is given`(arguments: String, partitions: Int) throws {
         let command = try MakeConfiguration.parse(arguments.split(separator: " ").map(String.init))
         let configuration = try ClusterConfiguration.load(
-            text: command.text, source: "test", knownBackends: BackendRegistry.standard)
+            text: command.configurationText, source: "test", knownBackends: BackendRegistry.standard)
         #expect(configuration.partitions == partitions)
         #expect(throws: (any Error).self) { try MakeConfiguration.parse(["--partitions", "3"]) }
     }
@@ -36,7 +37,7 @@ import Testing
     func `an embedded controller gets a port on every node`(_ arguments: [String]) throws {
         let command = try MakeConfiguration.parse(["--embedded-controller"] + arguments)
         let configuration = try ClusterConfiguration.load(
-            text: command.text, source: "test", knownBackends: BackendRegistry.standard)
+            text: command.configurationText, source: "test", knownBackends: BackendRegistry.standard)
         #expect(configuration.controller == nil)
         #expect(configuration.controlAddresses.first?.port == 8000)
     }
@@ -45,17 +46,17 @@ import Testing
         let command = try MakeConfiguration.parse(
             ["--embedded-controller", "--nodes-per-host", "2", "--hosts", "10.0.0.1", "10.0.0.2", "10.0.0.3"])
         let configuration = try ClusterConfiguration.load(
-            text: command.text, source: "test", knownBackends: BackendRegistry.standard)
+            text: command.configurationText, source: "test", knownBackends: BackendRegistry.standard)
         #expect(configuration.isolateZones && configuration.nodes.allSatisfy { $0.httpThreads == 0 })
         #expect(configuration.nodes.map(\.zone) == ["host1", "host1", "host2", "host2", "host3", "host3"])
         #expect(configuration.nodes[3].listen.description == "10.0.0.2:8002")
-        #expect(command.next(configuration).contains("KV_URL=https://10.0.0.1:8000,https://10.0.0.1:8100,"))
+        #expect(command.nextSteps(configuration).contains("KV_URL=https://10.0.0.1:8000,https://10.0.0.1:8100,"))
         let reloaded = try ClusterConfiguration.load(
             text: configuration.json, source: "test", knownBackends: BackendRegistry.standard)
         #expect(reloaded == configuration)
         #expect(throws: ConfigurationProblems.self) {
             try ClusterConfiguration.load(
-                text: command.text.replacing(#""zone": "host2","#, with: ""), source: "test",
+                text: command.configurationText.replacing(#""zone": "host2","#, with: ""), source: "test",
                 knownBackends: BackendRegistry.standard)
         }
     }
@@ -67,7 +68,7 @@ import Testing
         #expect(throws: (any Error).self) { try MakeConfiguration.parse(["--nodes-per-host"] + arguments) }
     }
 
-    @Test func `a file that exists is left alone`() async throws {
+    @Test func `an existing file is not overwritten`() async throws {
         let path = NSTemporaryDirectory() + "kv-init-\(UUID()).json"
         try "mine".write(toFile: path, atomically: true, encoding: .utf8)
         defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: path) } }

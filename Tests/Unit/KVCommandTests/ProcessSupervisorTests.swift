@@ -20,9 +20,10 @@ import Testing
         try link(program)
         let (enough, told) = AsyncStream<Void>.makeStream()
         let processSupervisor = ProcessSupervisor(
-            member: ProcessSupervisor.Member(name: "worker1", arguments: ["-c", script], logPath: "\(directory)/log"),
-            executable: program, restarts: true, wasHealthy: { wasHealthy },
-            show: { if isEnough(program, $0) { told.finish() } })
+            spec: ProcessSupervisor.ProcessSpec(
+                name: "worker1", arguments: ["-c", script], logPath: "\(directory)/log"),
+            executable: program, restartsOnFailure: true, wasHealthy: { wasHealthy },
+            printLine: { if isEnough(program, $0) { told.finish() } })
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask {
                 defer { told.finish() }
@@ -34,7 +35,7 @@ import Testing
         }
     }
 
-    @Test func `a process that can't be started again for a while is tried until it can`() async throws {
+    @Test func `a failed restart is retried until the process starts`() async throws {
         let lines = Mutex<[String]>([])
         let script = #"test -e "$0.ran" && echo second && exec cat; touch "$0.ran"; rm "$0"; echo first; exit 7"#
         try await keep(script, wasHealthy: true) { program, line in
@@ -49,7 +50,7 @@ import Testing
         #expect(shown.last == "second")
     }
 
-    @Test func `before the cluster was healthy a process that can't run ends everything`() async {
+    @Test func `a process failure is fatal before the cluster has become healthy`() async {
         let failure = await #expect(throws: CommandFailure.self) {
             try await keep("exit 7", wasHealthy: false) { _, _ in false }
         }

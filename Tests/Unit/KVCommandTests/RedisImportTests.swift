@@ -17,7 +17,7 @@ import Testing
         return replies
     }
 
-    @Test(arguments: [1, 3, 1_000]) func `replies can arrive in any pieces`(step: Int) throws {
+    @Test(arguments: [1, 3, 1_000]) func `replies are parsed regardless of chunk size`(step: Int) throws {
         #expect(
             try parse("+OK\r\n*3\r\n$2\r\n\r\n\r\n*2\r\n*0\r\n:-7\r\n$-1\r\n-ERR no\r\n$0\r\n\r\n", step: step) == [
                 .ok, .array([.text("\r\n"), .array([.array([]), .integer(-7)]), .null]), .failure("ERR no"), .text(""),
@@ -26,14 +26,14 @@ import Testing
 
     @Test(arguments: [1, 10_000]) func `a reply over its budget does not affect the next`(step: Int) throws {
         let text = "*2\r\n$500\r\n\(String(repeating: "x", count: 500))\r\n*1\r\n:1\r\n$1\r\na\r\n"
-        #expect(try parse(text, step: step, budget: 400) == [RedisReplyParser.oversized, .text("a")])
+        #expect(try parse(text, step: step, budget: 400) == [RedisReplyParser.oversizedReply, .text("a")])
     }
 
     @Test(arguments: [
         "HTTP/1.1 400\r\n", "\n", "$-2\r\n", "$9223372036854775807\r\n", ":x\r\n",
         String(repeating: "*1\r\n", count: 9),
     ])
-    func `anything else is invalid`(text: String) {
+    func `malformed replies are rejected`(text: String) {
         #expect(throws: RedisReplyParser.InvalidReply.self) { try parse(text, step: 100) }
     }
 

@@ -10,7 +10,7 @@ import Testing
         "{a}!s/0/" + String(repeating: "e", count: 40),
     ])
     func `generated names are hidden, and a cursor skips their section`(key: String) throws {
-        #expect(InternalRecordFilter.hides(key, value: nil))
+        #expect(InternalRecordFilter.isInternalRecord(key, value: nil))
         let next = try #require(
             KeyReader.key(of: InternalRecordFilter.skippingInternalRecords(KeyReader.cursor(after: key))))
         #expect(next == Array((key.prefix { $0 != "/" } + "/g").utf8))
@@ -21,7 +21,7 @@ import Testing
         "{a}0/!p/\(id)/1", "{a}!p/\(id)/1/x",
     ])
     func `an application's keys are not hidden or skipped`(key: String) {
-        #expect(!InternalRecordFilter.hides(key, value: Array("text".utf8)))
+        #expect(!InternalRecordFilter.isInternalRecord(key, value: Array("text".utf8)))
         #expect(
             InternalRecordFilter.skippingInternalRecords(KeyReader.cursor(after: key)) == KeyReader.cursor(after: key))
     }
@@ -36,6 +36,6 @@ import Testing
         let name = RedisRecordName(prefix)
         #expect(RedisRecordName.mayCoverDatabases(prefix) == (part == "all"))
         #expect((name?.selectsInternalRecords == true) == (part == "internal"))
-        #expect((name?.selectsValues == true) == (part == "values"))
+        #expect((name?.selectsRedisKeys == true) == (part == "values"))
     }
 }

@@ -29,26 +29,26 @@ import Testing
         KeysDocument(keys: [], prefixes: [], nextCursor: nil, incomplete: incomplete)
     }
 
-    @Test func `a page that lacks nothing is taken at once`() async throws {
+    @Test func `a complete page is accepted immediately`() async throws {
         let clock = Clock()
-        let taken = try await SaveSnapshot.page(clock.retrier(.seconds(30))) { page() }
+        let taken = try await SaveSnapshot.fetchCompletePage(clock.retrier(.seconds(30))) { page() }
         #expect(taken.incomplete == [])
         #expect(clock.pauses == 0)
     }
 
-    @Test func `what a partition could not tell is asked for again`() async throws {
+    @Test func `a page with incomplete partitions is requested again`() async throws {
         let clock = Clock()
         var responses = [page(incomplete: [3]), page(incomplete: [3, 4]), page()]
-        let taken = try await SaveSnapshot.page(clock.retrier(.seconds(30))) { responses.removeFirst() }
+        let taken = try await SaveSnapshot.fetchCompletePage(clock.retrier(.seconds(30))) { responses.removeFirst() }
         #expect(taken.incomplete == [])
         #expect(clock.pauses == 2)
     }
 
-    @Test func `half a minute is a time, and in the end the last failure is told with its code`() async throws {
+    @Test func `page retries stop after 30 seconds and report the last failure with its code`() async throws {
         let clock = Clock()
         var asked = 0
         let failure = await #expect(throws: CommandFailure.self) {
-            try await SaveSnapshot.page(clock.retrier(.seconds(30))) {
+            try await SaveSnapshot.fetchCompletePage(clock.retrier(.seconds(30))) {
                 asked += 1
                 if asked < 5 { return page(incomplete: [1]) }
                 throw CommandFailure(.error, "no answer", isTransient: true)
@@ -59,17 +59,17 @@ import Testing
         #expect(failure?.message.hasPrefix("cannot save a complete snapshot: no answer") == true)
 
         let incomplete = await #expect(throws: CommandFailure.self) {
-            try await SaveSnapshot.page(Clock().retrier(.seconds(1))) { page(incomplete: [1, 2]) }
+            try await SaveSnapshot.fetchCompletePage(Clock().retrier(.seconds(1))) { page(incomplete: [1, 2]) }
         }
         #expect(incomplete?.code == .noQuorum)
         #expect(incomplete?.message.contains("2 partitions could not be listed") == true)
     }
 
-    @Test func `what won't pass is an end, and told as it is`() async throws {
+    @Test func `a permanent failure is not retried and is reported unchanged`() async throws {
         let clock = Clock()
         let failure = CommandFailure(.error, "a bad cursor")
         await #expect(throws: failure) {
-            try await SaveSnapshot.page(clock.retrier(.seconds(30))) { throw failure }
+            try await SaveSnapshot.fetchCompletePage(clock.retrier(.seconds(30))) { throw failure }
         }
         await #expect(throws: failure) {
             try await WritePurpose.restoring.run(at: Key("k"), clock.retrier(.seconds(60))) { throw failure }
@@ -77,7 +77,7 @@ import Testing
         #expect(clock.pauses == 0)
     }
 
-    @Test func `a key is put again while that may help`() async throws {
+    @Test func `a put is retried after transient failures`() async throws {
         let clock = Clock()
         var failures = [
             CommandFailure(.noQuorum, "electing", isTransient: true),
@@ -91,7 +91,7 @@ import Testing
         #expect(clock.pauses == 2)
     }
 
-    @Test func `a key that can't be put for a minute is named, with the last failure's code`() async throws {
+    @Test func `a put that fails for a minute is reported with its key and the last failure's code`() async throws {
         let clock = Clock()
         let failure = await #expect(throws: CommandFailure.self) {
             try await WritePurpose.restoring.run(at: Key("the key"), clock.retrier(.seconds(60))) {

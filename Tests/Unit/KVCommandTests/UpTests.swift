@@ -13,7 +13,7 @@ import Testing
         try body(directory.path)
     }
 
-    @Test func `a second instance is told which process holds the cluster`() throws {
+    @Test func `a second instance reports which process holds the cluster's lock`() throws {
         try withDirectory { directory in
             var first: InstanceLock? = try InstanceLock(path: "\(directory)/new/c.up")
             let error = #expect(throws: CommandFailure.self) { _ = try InstanceLock(path: "\(directory)/new/c.up") }
@@ -24,17 +24,17 @@ import Testing
         }
     }
 
-    @Test func `a log that is full becomes the old one`() throws {
+    @Test func `a full log file is rotated`() throws {
         try withDirectory { directory in
             let log = try LogFile(path: "\(directory)/data/w.log")
-            log.append(String(repeating: "x", count: LogFile.maximumLength - 1))
+            log.append(String(repeating: "x", count: LogFile.maximumFileBytes - 1))
             log.append("new")
             #expect(try String(contentsOfFile: "\(directory)/data/w.log", encoding: .utf8) == "new\n")
             #expect(FileManager.default.fileExists(atPath: "\(directory)/data/w.log.1"))
         }
     }
 
-    @Test func `waiting grows to a bound, and shrinks after a good run`() {
+    @Test func `the backoff grows to a limit and resets after a healthy run`() {
         var backOff = BackOff()
         let delays = (0..<8).map { _ in backOff.delay(afterRunning: .zero) }
         #expect(delays.prefix(3) == [.milliseconds(250), .milliseconds(500), .seconds(1)])
@@ -42,11 +42,11 @@ import Testing
         #expect(backOff.delay(afterRunning: BackOff.healthyUptime) == BackOff.minimumDelay)
     }
 
-    @Test func `every process is told its part and where its log is`() throws {
+    @Test func `every process gets its role arguments and its log path`() throws {
         let cluster = try ClusterConfiguration.load(
             text: ClusterConfiguration.standardText, source: "test", knownBackends: BackendRegistry.standard)
         let supervisor = try ClusterSupervisor(
-            cluster: cluster, configurationPath: "c.json", executable: "/kv", restarts: true)
+            cluster: cluster, configurationPath: "c.json", executable: "/kv", restartsOnFailure: true)
         #expect(supervisor.controller?.arguments == ["controller", "--stop-on-end-of-input", "--config", "c.json"])
         #expect(supervisor.nodes.map(\.name) == ["worker1", "worker2", "worker3", "worker4"])
         #expect(

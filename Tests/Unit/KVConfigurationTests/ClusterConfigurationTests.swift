@@ -4,7 +4,7 @@ import Testing
 @testable import KVConfiguration
 
 @Suite struct ClusterConfigurationTests {
-    @Test func `defaults fill what is not given`() throws {
+    @Test func `omitted settings get their defaults`() throws {
         let cluster = try Fixture.load()
         #expect(cluster.partitions == 64)
         #expect(cluster.heartbeat == .milliseconds(500))
@@ -31,7 +31,7 @@ import Testing
         #expect(node.log == LogConfiguration(level: .notice, format: .text))
     }
 
-    @Test func `three replicas are wanted, however many nodes there are`() throws {
+    @Test func `the default is three replicas regardless of the number of nodes`() throws {
         #expect(try Fixture.load().policy == .standard)
         #expect(try Fixture.load(Fixture.changed([("nodes.1", nil)])).policy == .standard)
         let more = try Fixture.load(Fixture.changed([("cluster.replication", #"{"replicas": 5}"#)])).policy
@@ -51,7 +51,7 @@ import Testing
         #expect(limits.journalSegmentBytes == 128 << 20)
     }
 
-    @Test func `every value can be given, and is printed so that it reads back the same`() throws {
+    @Test func `every setting can be specified, and round-trips through printing`() throws {
         let text = try Fixture.changed([
             ("$schema", #""./cluster.schema.json""#),
             ("cluster.partitions", "16384"),
@@ -97,7 +97,7 @@ import Testing
         #expect(try Fixture.load(cluster.json) == cluster)
     }
 
-    @Test func `all problems are reported at once, each with path, line and column`() throws {
+    @Test func `all problems are reported together, each with path, line and column`() throws {
         let text = """
             {
               "cluster": {"name": "Demo", "partitions": 65, "hartbeat_ms": 5},
@@ -193,7 +193,7 @@ import Testing
         ),
         ("nodes.0.we ird", "1", #"$.nodes[0]["we ird"]"#, "unknown key; expected one of: name, peer_listen"),
     ])
-    func `one wrong value is one problem at its path`(
+    func `one invalid value is reported as one problem at its path`(
         member: String, json: String?, path: String, part: String
     ) throws {
         let problems = Fixture.problems(try Fixture.changed([(member, json)]))
@@ -201,7 +201,7 @@ import Testing
         #expect(problems.first?.message.contains(part) == true, "\(problems.first?.message ?? "")")
     }
 
-    @Test func `a malformed text is one problem at its place`() {
+    @Test func `malformed JSON is reported as one problem with its location`() {
         let problems = Fixture.problems("{\n  \"cluster\": {,}\n}")
         #expect(problems.count == 1)
         #expect(problems.first?.origin == .text(line: 2, column: 15))
@@ -209,7 +209,7 @@ import Testing
 }
 
 @Suite struct ClusterRelationsTests {
-    @Test func `listening beyond the machine needs consent`() throws {
+    @Test func `listening on a non-loopback address requires allow_insecure_network`() throws {
         let open: [(path: String, json: String?)] = [
             ("nodes.0.listen", "\"0.0.0.0:8001\""), ("nodes.0.advertise", "\"10.0.0.1:8001\""),
             ("nodes.1.peer_listen", "\"10.0.0.2:9002\""),
@@ -241,7 +241,7 @@ import Testing
         #expect(problems.first?.message.contains(other) == true)
     }
 
-    @Test func `servers of one machine can't listen at one address, whatever they advertise`() throws {
+    @Test func `servers on one machine can't listen on the same address, whatever they advertise`() throws {
         let text = try Fixture.changed([
             ("cluster.allow_insecure_network", "true"),
             ("nodes.0.listen", "\"0.0.0.0:7000\""), ("nodes.0.advertise", "\"10.0.0.1:1\""),

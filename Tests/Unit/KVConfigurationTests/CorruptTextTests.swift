@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct CorruptTextTests {
     @Test(arguments: UInt64(1)...8)
-    func `a corrupt text is refused or read, and never traps`(seed: UInt64) {
+    func `a corrupt configuration is rejected or parsed, and never traps`(seed: UInt64) {
         var generator = SplitMix64(seed: seed)
         let pieces = [
             "{", "}", "[", "]", "\"", ",", ":", "-1", "1e9", "99999999999999999999", "null", "\\u", "é", "true",

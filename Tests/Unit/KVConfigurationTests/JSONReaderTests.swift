@@ -3,7 +3,7 @@ import Testing
 @testable import KVConfiguration
 
 @Suite struct JSONReaderTests {
-    private func refusal(_ text: String) -> JSONParseError? {
+    private func rejection(_ text: String) -> JSONParseError? {
         do throws(JSONParseError) {
             _ = try JSONReader.read(text)
             return nil
@@ -52,8 +52,8 @@ import Testing
         ("\"\\ud800x\"", 1, 2, "surrogate"), ("\"\\udc00\"", 1, 2, "surrogate"), ("\"\\u12\"", 1, 6, "hexadecimal"),
         ("\"ééé\" x", 1, 7, "end of the input"), ("'a'", 1, 1, "expected a value"), ("[1 2]", 1, 4, "','"),
     ])
-    func `a fault names its place`(text: String, line: Int, column: Int, part: String) throws {
-        let fault = try #require(refusal(text))
+    func `a syntax error reports its location`(text: String, line: Int, column: Int, part: String) throws {
+        let fault = try #require(rejection(text))
         #expect(fault.origin == .text(line: line, column: column), "\(fault.message)")
         #expect(fault.message.contains(part), "\(fault.message)")
     }
@@ -70,7 +70,7 @@ import Testing
         ("\u{7F}", 1, #"expected a value, found "\u007f""#),
     ])
     func `a malformed token has its own message and column`(text: String, column: Int, message: String) {
-        #expect(refusal(text) == JSONParseError(origin: .text(line: 1, column: column), message: message))
+        #expect(rejection(text) == JSONParseError(origin: .text(line: 1, column: column), message: message))
     }
 
     @Test func `repeated names are kept with their positions, in objects of any size`() throws {
@@ -85,22 +85,22 @@ import Testing
 
     @Test func `depth is bounded`() throws {
         let fine = String(repeating: "[", count: 31) + "1" + String(repeating: "]", count: 31)
-        #expect(refusal(fine) == nil)
+        #expect(rejection(fine) == nil)
         let deep = String(repeating: "[", count: 1_000_000)
-        #expect(try #require(refusal(deep)).message.contains("32 levels"))
+        #expect(try #require(rejection(deep)).message.contains("32 levels"))
     }
 
     @Test func `length is bounded`() throws {
         let long = String(repeating: " ", count: JSONReader.maximumLength) + "1"
-        #expect(try #require(refusal(long)).message.contains("4 MiB"))
+        #expect(try #require(rejection(long)).message.contains("4 MiB"))
     }
 
-    @Test func `every prefix of a text is a fault, never a trap`() {
+    @Test func `every truncated document is rejected and never traps`() {
         let text = #"{"a": [1, -2.5e3, "x\u00e9\n", true, null], "b": {"c": {}}}"#
         for count in 0..<text.utf8.count {
-            #expect(refusal(String(decoding: text.utf8.prefix(count), as: UTF8.self)) != nil)
+            #expect(rejection(String(decoding: text.utf8.prefix(count), as: UTF8.self)) != nil)
         }
-        #expect(refusal(text) == nil)
+        #expect(rejection(text) == nil)
     }
 
     @Test func `printed JSON is read back the same`() throws {
@@ -114,12 +114,12 @@ import Testing
         ("lmbd", "lmdb"), ("nods", "nodes"), ("fail_after", "fail_after_ms"), ("KV_NODE_LISTN", "KV_NODE_LISTEN"),
         ("Backend", "backend"),
     ])
-    func `the nearest name is found`(name: String, nearest: String) {
+    func `the most similar name is suggested`(name: String, nearest: String) {
         let known = ["nodes", "lmdb", "file", "fail_after_ms", "heartbeat_ms", "KV_NODE_LISTEN", "backend"]
         #expect(nearestName(to: name, among: known) == nearest)
     }
 
-    @Test func `a name that is near none has no nearest`() {
+    @Test func `no name is suggested if none is similar`() {
         #expect(nearestName(to: "elephant", among: ["nodes", "lmdb"]) == nil)
         #expect(nearestName(to: "", among: ["nodes"]) == nil)
     }

@@ -6,7 +6,7 @@ import Testing
         let cluster = try Fixture.load(try Fixture.changed([("nodes.0.limits", limits)]))
         #expect(try Fixture.load(cluster.json) == cluster)
         let node = cluster.nodes[0]
-        return MemoryPlan(MemoryPlan.Demand(node), configured: node.limits.memoryBytes, machineBytes: machineBytes)
+        return MemoryPlan(MemoryPlan.Components(node), configured: node.limits.memoryBytes, machineBytes: machineBytes)
     }
 
     @Test(arguments: [nil, 4 << 30, 1 << 40]) func `a large machine gets the standard pools`(bytes: Int?) throws {

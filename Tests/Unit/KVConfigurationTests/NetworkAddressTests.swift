@@ -14,7 +14,7 @@ import Testing
         "[1]:1", "1.2.3:80", "999.1.1.1:80", "-a:1", "a-:1", "a..b:1", "ho st:1", "http://a:1", "a/b:1", "*:80",
         "host:999999999999999999999",
     ])
-    func `anything else is no address`(text: String) {
+    func `an invalid address is rejected`(text: String) {
         #expect(NetworkAddress(text) == nil)
     }
 
@@ -24,11 +24,11 @@ import Testing
         ("10.0.0.1:1", false), ("[::ffff:10.0.0.1]:1", false), ("worker1:1", false), ("127.example:1", false),
         ("localhost.example:1", false),
     ])
-    func `loopback is told from the rest`(text: String, isLoopback: Bool) throws {
+    func `loopback addresses are distinguished from other addresses`(text: String, isLoopback: Bool) throws {
         #expect(try #require(NetworkAddress(text)).isLoopback == isLoopback)
     }
 
-    @Test func `wildcards stand for every address`() throws {
+    @Test func `wildcard addresses are recognized`() throws {
         for text in ["0.0.0.0:1", "[::]:1", "[0::0]:1"] {
             #expect(try #require(NetworkAddress(text)).isWildcard)
         }
@@ -39,7 +39,9 @@ import Testing
         ("127.0.0.1:1", "localhost:1", true), ("127.0.0.1:1", "127.0.0.2:1", false), ("0.0.0.0:1", "10.0.0.1:1", true),
         ("10.0.0.1:1", "10.0.0.1:2", false), ("[::1]:1", "[0:0::1]:1", true), ("[fe80::1]:1", "[fe80:0::1]:1", true),
     ])
-    func `collisions are seen through spelling`(left: String, right: String, isCollision: Bool) throws {
+    func `collisions are detected across different spellings of an address`(
+        left: String, right: String, isCollision: Bool
+    ) throws {
         let one = try #require(NetworkAddress(left))
         let other = try #require(NetworkAddress(right))
         #expect(one.collides(with: other) == isCollision)

@@ -3,7 +3,7 @@ import Testing
 @testable import KVConfiguration
 
 @Suite struct OverridesTests {
-    @Test func `a variable goes before the file, a flag before the variable`() throws {
+    @Test func `a variable overrides the file, and a flag overrides the variable`() throws {
         var overrides = Overrides(environment: [
             "KV_NODE_NAME": "worker2", "KV_NODE_LISTEN": "127.0.0.1:1111", "KV_NODE_DATA": "/srv/kv",
             "KV_LOG_LEVEL": "debug", "PATH": "/bin",
@@ -21,7 +21,7 @@ import Testing
         #expect(cluster.nodes[1].listen.description == "127.0.0.1:2222")
     }
 
-    @Test func `every setting reaches its value`() throws {
+    @Test func `every override is applied to its setting`() throws {
         let values: [Overrides.Setting: String] = [
             .controllerListen: "127.0.0.1:1", .controllerAdvertise: "127.0.0.1:2",
             .controllerPublicURL: "http://c.example", .controllerBackendType: "sqlite", .controllerData: "c",
@@ -51,13 +51,13 @@ import Testing
         #expect(cluster.allowInsecureNetwork)
     }
 
-    @Test func `an unknown variable is a problem with the nearest name`() throws {
+    @Test func `an unknown variable is reported with the most similar name`() throws {
         let problems = Fixture.problems(Fixture.minimal, Overrides(environment: ["KV_NODE_LISTN": "x"]))
         #expect(problems.map(\.origin) == [.override("KV_NODE_LISTN")])
         #expect(problems.first?.message.contains("\"KV_NODE_LISTEN\"") == true)
     }
 
-    @Test func `variables of the caller and of Kubernetes are no problem`() throws {
+    @Test func `variables of the caller and of Kubernetes are ignored`() throws {
         let environment = ["KV_URL": "u", "KV_PORT": "tcp://1", "KV_PORT_80_TCP": "x", "KV_SERVICE_HOST": "10.0.0.1"]
         let overrides = Overrides(environment: environment, alsoKnown: ["KV_URL"])
         #expect(Fixture.problems(Fixture.minimal, overrides).isEmpty)
@@ -73,7 +73,7 @@ import Testing
         #expect(problems.map(\.origin) == [.override("KV_CONTROLLER_PORT")])
     }
 
-    @Test func `a setting of a node needs to know which node`() throws {
+    @Test func `a node override requires a node name if there are several nodes`() throws {
         let overrides = Overrides(environment: ["KV_NODE_ZONE": "z"])
         let problems = Fixture.problems(Fixture.minimal, overrides)
         #expect(problems.map(\.origin) == [.override("KV_NODE_ZONE")])
@@ -82,7 +82,7 @@ import Testing
         #expect(single.nodes[0].zone == "z")
     }
 
-    @Test func `a node that is not in the file is a problem with the nearest name`() {
+    @Test func `a node that is not in the file is reported with the most similar name`() {
         var overrides = Overrides()
         overrides.node = "worker3"
         let problems = Fixture.problems(Fixture.minimal, overrides)
@@ -90,7 +90,7 @@ import Testing
         #expect(problems.first?.message.contains("\"worker1\"") == true)
     }
 
-    @Test func `a wrong value is reported once, with the variable that brought it`() {
+    @Test func `an invalid value is reported once, with the variable that set it`() {
         let problems = Fixture.problems(Fixture.minimal, Overrides(environment: ["KV_LOG_LEVEL": "loud"]))
         #expect(problems.map(\.origin) == [.override("KV_LOG_LEVEL")])
         let consent = Overrides(environment: ["KV_ALLOW_INSECURE_NETWORK": "maybe"])

@@ -59,7 +59,7 @@ import Testing
     }
 
     @Test(arguments: [(65_536, []), (65_535, ["$.nodes[0].limits.max_value_bytes"])])
-    func `a listener needs values of 64 KiB`(bytes: Int, paths: [String]) throws {
+    func `a listener requires a max_value_bytes of at least 64 KiB`(bytes: Int, paths: [String]) throws {
         let limits = #"{"max_value_bytes": \#(bytes)}"#
         let text = try Fixture.changed([
             ("nodes.0.redis", Self.listener), ("nodes.0.limits", limits), ("nodes.1.limits", limits),

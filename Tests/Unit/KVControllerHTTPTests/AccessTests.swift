@@ -26,7 +26,7 @@ import HTTPTypes
         try await withCluster(nodes: [node], security: security) { cluster in try await body(cluster, node, fields) }
     }
 
-    @Test func `every path wants a token, and changes of the cluster an administrator`() async throws {
+    @Test func `every path except the probes requires a token, and cluster changes an admin token`() async throws {
         try await Self.withGuardedCluster {
             (cluster: Cluster, _: FakeNode, fields: [String: (String, String)]) async throws in
             let text = try await cluster.request(.get, "/openapi.json", [fields["admin", default: ("", "")]]).body
@@ -38,8 +38,8 @@ import HTTPTypes
                 for method in [HTTPMethodName.get, .put, .delete, .post] where item[method.rawValue.lowercased()] != nil
                 {
                     let isProbe = ["/livez", "/readyz", "/readyz/rollout"].contains(path)
-                    let refused = try await cluster.request(method, path).status
-                    #expect((refused == 401) != isProbe, "\(method) \(path) \(refused)")
+                    let rejected = try await cluster.request(method, path).status
+                    #expect((rejected == 401) != isProbe, "\(method) \(path) \(rejected)")
                     let readers = ["/batch", "/txn", "/redis/describe", "/backup/report"]
                     guard method != .get || path == "/recover", !readers.contains(path) else { continue }
                     #expect(try await cluster.request(method, path, [fields["read", default: ("", "")]]).status == 403)
@@ -51,7 +51,7 @@ import HTTPTypes
         }
     }
 
-    @Test func `tokens go on to the node, and only processes report themselves`() async throws {
+    @Test func `tokens are forwarded to the node, and an admin token cannot send heartbeats`() async throws {
         try await Self.withGuardedCluster {
             (cluster: Cluster, node: FakeNode, fields: [String: (String, String)]) async throws in
             let field = fields["write", default: ("", "")]

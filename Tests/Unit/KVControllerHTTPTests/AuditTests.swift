@@ -19,7 +19,7 @@ import Testing
         #expect(audited(.patch, "/tokens") == "PATCH /tokens ")
     }
 
-    @Test func `only the first request of an action counts`() {
+    @Test func `only the first request of an action is audited`() {
         #expect(audited(.delete, "/keys?prefix=a%2F&cursor=&dry_run=false") == "keys.delete_prefix prefix=a/")
         #expect(audited(.delete, "/keys?prefix=a&cursor=AA") == "keys.delete_prefix prefix=a")
         #expect(audited(.delete, "/keys?prefix=a&dry_run") == nil)
@@ -29,7 +29,7 @@ import Testing
         #expect(audited(.post, "/nodes/a/hand-over") == "node.hand_over name=a")
     }
 
-    @Test func `reports and token exports have names`() {
+    @Test func `backup reports and token exports have audit action names`() {
         #expect(audited(.post, "/backup/report?action=save&outcome=ok&keys=2") == "snapshot.save keys=2")
         #expect(
             audited(.post, "/backup/report?action=restore&written=2&mode=keep")
@@ -37,7 +37,7 @@ import Testing
         #expect(audited(.get, "/tokens/backup") == "token.export " && audited(.get, "/tokens") == nil)
     }
 
-    @Test func `every documented change other than a key's has a name`() async throws {
+    @Test func `every documented change other than a key write has an audit action name`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             let text = try await cluster.request(.get, "/openapi.json").body
             let document = try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
@@ -53,7 +53,7 @@ import Testing
         }
     }
 
-    @Test func `polling a hand-over adds no record`() async throws {
+    @Test func `polling a leadership transfer adds no audit record`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             for _ in 0..<3 { #expect(try await cluster.request(.post, "/nodes/worker1/hand-over").status == 202) }
             #expect(cluster.controller.script.withLock { $0.audited.map(\.action) } == ["node.hand_over"])

@@ -4,7 +4,7 @@ import Testing
 
 /// The endpoints that change cluster-wide settings.
 @Suite struct ClusterEndpointsTests {
-    @Test func `a policy is shown and changed, with majorities unless given`() async throws {
+    @Test func `the policy can be read and changed, and quorums default to majorities`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             #expect(try await cluster.request(.get, "/policy").body.contains("\"replicas\":3"))
             let json = [("Content-Type", "application/json")]
@@ -28,7 +28,7 @@ import Testing
         }
     }
 
-    @Test func `a plan takes a legal policy, with majorities unless given`() async throws {
+    @Test func `a plan requires a valid policy, and quorums default to majorities`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             #expect(try await cluster.request(.get, "/policy/plan?replicas=5&read_quorum=4").status == 200)
             for bad in ["", "?replicas=10", "?replicas=3&write_quorum=1", "?replicas=3&other=1"] {
@@ -38,7 +38,7 @@ import Testing
         }
     }
 
-    @Test func `an upgrade is shown and finished, and leads are handed over`() async throws {
+    @Test func `an upgrade can be shown and finalized, and leadership can be transferred`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             #expect(try await cluster.request(.get, "/upgrade").body.contains("\"level\":6"))
             #expect(try await cluster.request(.get, "/upgrade/finish").headers["allow"] == "POST")

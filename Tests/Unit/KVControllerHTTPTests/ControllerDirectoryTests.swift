@@ -12,8 +12,9 @@ import Testing
     }
 
     private let directory = ControllerDirectory(
-        own: "a:1", separate: nil, configured: ["b:1", "a:1", "c:1"], names: ["b": "b:1", "a": "a:1", "c": "c:1"],
-        heartbeat: .seconds(3_600))
+        localAddress: "a:1", separateControllerAddress: nil, configuredAddresses: ["b:1", "a:1", "c:1"],
+        addressesByName: ["b": "b:1", "a": "a:1", "c": "c:1"],
+        heartbeatInterval: .seconds(3_600))
 
     private func send(from address: String, certificate: Int?) {
         var heartbeat = Heartbeat(
@@ -24,22 +25,22 @@ import Testing
         (heartbeat.ticket, heartbeat.controlAddress) = (JoinTicket(cluster: 1, invitation: 1), address)
         heartbeat.system = .init(partition: .system, ballot: .zero, epoch: 1, synced: true, lagging: [])
         heartbeat.certificateStart = certificate
-        _ = directory.noteSender(of: heartbeat, as: directory.standing(of: heartbeat))
+        _ = directory.recordSender(of: heartbeat, as: directory.standing(of: heartbeat))
     }
 
-    @Test func `a node without a map follows only the newest certificate of the name that the operator gives`() {
+    @Test func `a node without a map follows only the newest certificate of the operator-trusted name`() {
         send(from: "real:1", certificate: 200)
-        #expect(!directory.alternatives().contains("real:1") && directory.claimants.contains("joined"))
+        #expect(!directory.alternativeAddresses().contains("real:1") && directory.claimants.contains("joined"))
         #expect(directory.trust("joined") && !directory.trust("joined"))
         send(from: "earlier:1", certificate: 100)
-        #expect(!directory.alternatives().contains("earlier:1"))
+        #expect(!directory.alternativeAddresses().contains("earlier:1"))
         send(from: "real:1", certificate: 200)
-        #expect(directory.alternatives().contains("real:1"))
+        #expect(directory.alternativeAddresses().contains("real:1"))
     }
 
-    @Test func `without TLS it follows any sender`() {
+    @Test func `without TLS a node follows any sender`() {
         send(from: "real:1", certificate: nil)
-        #expect(directory.alternatives().contains("real:1") && directory.claimants.isEmpty)
+        #expect(directory.alternativeAddresses().contains("real:1") && directory.claimants.isEmpty)
     }
 
     @Test func `a failover does not try a removed node that is still configured`() {
@@ -50,8 +51,9 @@ import Testing
         partition.status.map = ClusterMap(
             cluster: 1, name: "", epoch: 1, policy: .standard, nodes: nodes, partitions: [])
         directory.attach(partition)
-        #expect(directory.alternatives() == ["a:1", "c:1"])
+        #expect(directory.alternativeAddresses() == ["a:1", "c:1"])
         #expect(
-            directory.alternatives(at: .now + .seconds(3_610)) == ["a:1", "b:1", "c:1"], "unless nothing else helps")
+            directory.alternativeAddresses(at: .now + .seconds(3_610)) == ["a:1", "b:1", "c:1"],
+            "unless nothing else helps")
     }
 }

@@ -7,7 +7,7 @@ import Synchronization
 import Testing
 
 @Suite struct ControllerEndpointTests {
-    @Test func `health answers as ever, with more`() async throws {
+    @Test func `the health response keeps its original fields and adds new ones`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             let response = try await cluster.request(.get, "/health")
             #expect(response.status == 200)
@@ -18,7 +18,7 @@ import Testing
         }
     }
 
-    @Test func `the map takes a key, decoded once`() async throws {
+    @Test func `the map endpoint accepts a key and decodes it once`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             #expect(try await cluster.request(.get, "/map").body.hasPrefix(#"{"cluster":"test","epoch":7,"#))
             #expect(try await cluster.request(.get, "/map?key=a%2Fb%2520+c").body.contains(#""key":"a/b%20 c","#))
@@ -33,7 +33,7 @@ import Testing
         }
     }
 
-    @Test func `operations on nodes are accepted, refused or unknown`() async throws {
+    @Test func `node operations are accepted, rejected, or report an unknown node`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             #expect(try await cluster.request(.post, "/nodes/worker2/drain").status == 202)
             #expect(try await cluster.request(.post, "/nodes/worker2/undrain").status == 202)
@@ -57,7 +57,7 @@ import Testing
         }
     }
 
-    @Test func `a node asks whether the others can do without its data`() async throws {
+    @Test func `the dispensable endpoint reports whether a node's data is still needed`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             let path = "/nodes/worker1/dispensable"
             #expect(try await cluster.request(.get, path).body == "{\"dispensable\":true}\n")
@@ -68,7 +68,7 @@ import Testing
         }
     }
 
-    @Test func `an alarm about lost nodes can be acknowledged`() async throws {
+    @Test func `an alarm about failed nodes can be acknowledged`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             let response = try await cluster.request(.post, "/alarm/acknowledge")
             #expect(response.status == 200)
@@ -86,7 +86,7 @@ import Testing
         }
     }
 
-    @Test func `a recovery is said or done`() async throws {
+    @Test func `a recovery can be previewed or executed`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             let rehearsal = try await cluster.request(.get, "/recover")
             #expect(rehearsal.status == 200 && rehearsal.body.contains(#""done":false"#))
@@ -99,7 +99,7 @@ import Testing
         }
     }
 
-    @Test func `a heartbeat is answered`() async throws {
+    @Test func `a heartbeat gets a response`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             let heartbeat = Heartbeat(
                 name: "worker1", node: NodeID(0), cluster: 0, incarnation: 1, boot: 1, durable: 0, address: "a:1",
@@ -118,7 +118,7 @@ import Testing
         }
     }
 
-    @Test func `events come as JSON`() async throws {
+    @Test func `events are returned as JSON`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             for id in 1...3 { cluster.controller.record(UInt64(id)) }
             let response = try await cluster.request(.get, "/events?after=1&limit=1")
@@ -128,7 +128,7 @@ import Testing
         }
     }
 
-    @Test func `events stream on from the last one seen`() async throws {
+    @Test func `the event stream resumes after the last event seen`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             for id in 1...3 { cluster.controller.record(UInt64(id)) }
             let headers = [("Accept", "text/event-stream"), ("Last-Event-ID", "1")]
@@ -145,7 +145,7 @@ import Testing
         }
     }
 
-    @Test func `the state streams at once and on change`() async throws {
+    @Test func `the state is streamed immediately and on each change`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             let (type, text) = try await cluster.stream("/stream") { text in
                 cluster.controller.script.withLock { $0.verdict = .degraded }
@@ -163,7 +163,7 @@ import Testing
         }
     }
 
-    @Test func `a stream of changes begins with the whole state, and tells events too`() async throws {
+    @Test func `a change stream begins with the full state and also delivers events`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             cluster.controller.record(1)
             let (_, text) = try await cluster.stream("/stream?changes=true") { text in
@@ -184,7 +184,7 @@ import Testing
         }
     }
 
-    @Test func `history and plans are asked of the controller`() async throws {
+    @Test func `history and plan requests are passed to the controller`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             let response = try await cluster.request(.get, "/history")
             #expect(response.body == #"{"from":1,"series":{"writes":[null,1.5]},"step_ms":5000}"# + "\n")
@@ -201,7 +201,9 @@ import Testing
     }
 
     @Test(arguments: [("gzip, deflate, br", true), ("identity", false), ("gzip;q=0", false), ("br, gzip; q=0.5", true)])
-    func `browsers get the page packed`(_ accepted: String, _ isPacked: Bool) async throws {
+    func `the web console is served compressed to clients that accept gzip`(_ accepted: String, _ isPacked: Bool)
+        async throws
+    {
         try await withCluster { (cluster: Cluster) async throws in
             let plain = try await cluster.request(.get, "/main.js")
             let response = try await cluster.request(.get, "/main.js", [("Accept-Encoding", accepted)])
@@ -223,7 +225,7 @@ import Testing
         }
     }
 
-    @Test func `the page and its files have tags`() async throws {
+    @Test func `the web console is served with an ETag`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             let page = try await cluster.request(.get, "/")
             #expect(page.status == 200)
@@ -246,7 +248,7 @@ import Testing
         }
     }
 
-    @Test func `metrics, version and liveness answer`() async throws {
+    @Test func `the metrics, version and liveness endpoints respond`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             let metrics = try await cluster.request(.get, "/metrics").body
             #expect(metrics.contains("kv_partitions{state=\"leaderless\"} 1\n"))

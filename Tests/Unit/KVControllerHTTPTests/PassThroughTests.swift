@@ -22,7 +22,9 @@ import Testing
         ("/kv/a?consistency=local&node=worker1", "/kv/a?consistency=local&node=worker1"),
         ("/replicas?key=a%2Fb", "/replicas?key=a%2Fb"),
     ])
-    func `targets arrive as they were sent`(target: String, arrived: String) async throws {
+    func `request targets are forwarded verbatim, except for the node selector`(target: String, arrived: String)
+        async throws
+    {
         let node = PassThroughTests.echo("worker1")
         try await withCluster(nodes: [node]) { (cluster: Cluster) async throws in
             let response = try await cluster.request(.get, target)
@@ -31,7 +33,7 @@ import Testing
         }
     }
 
-    @Test func `bodies, conditions and answers pass`() async throws {
+    @Test func `bodies, conditional headers and responses are forwarded`() async throws {
         let node = PassThroughTests.echo("worker1")
         try await withCluster(nodes: [node]) { (cluster: Cluster) async throws in
             let headers = [("Content-Type", "application/json"), ("If-Match", "\"1.1.1\""), ("X-Request-Id", "mine")]
@@ -49,7 +51,7 @@ import Testing
         }
     }
 
-    @Test func `long answers are streamed whole`() async throws {
+    @Test func `long responses are streamed completely`() async throws {
         let text = String(repeating: "0123456789", count: 300_000)
         let node = FakeNode("worker1") { _ in
             Response(status: .ok, body: ResponseBody(byteBuffer: ByteBuffer(string: text)))
@@ -59,7 +61,7 @@ import Testing
         }
     }
 
-    @Test func `nothing follows an answer that breaks off`() async throws {
+    @Test func `no error response is appended to a truncated response`() async throws {
         let node = FakeNode("worker1") { _ in
             Response(
                 status: .ok,
@@ -74,7 +76,7 @@ import Testing
         }
     }
 
-    @Test func `a body over the limit is refused here`() async throws {
+    @Test func `a body over the limit is rejected without being forwarded`() async throws {
         let node = PassThroughTests.echo("worker1")
         try await withCluster(nodes: [node]) { (cluster: Cluster) async throws in
             let large = String(repeating: "v", count: 5_000_000)
@@ -83,7 +85,7 @@ import Testing
         }
     }
 
-    @Test func `a node's problem stays what it is`() async throws {
+    @Test func `a node's error response is forwarded unchanged`() async throws {
         let node = FakeNode("worker1") { _ in throw Problem.serviceUnavailable("electing", "soon") }
         try await withCluster(nodes: [node]) { (cluster: Cluster) async throws in
             let response = try await cluster.request(.put, "/kv/a", [("X-Request-Id", "r1")], body: "v")
@@ -94,7 +96,7 @@ import Testing
         }
     }
 
-    @Test func `nodes that refuse connections are skipped, also for writes`() async throws {
+    @Test func `nodes are skipped on connection refused, even for writes`() async throws {
         let node = PassThroughTests.echo("worker3")
         try await withCluster(nodes: [node], unreachable: ["worker1", "worker2"]) { (cluster: Cluster) async throws in
             for _ in 0..<3 {
@@ -110,13 +112,13 @@ import Testing
         }
     }
 
-    @Test func `without nodes there is nobody to ask`() async throws {
+    @Test func `a request fails with no_nodes if there are no nodes`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             #expect(try await cluster.request(.get, "/keys").body.contains("no_nodes"))
         }
     }
 
-    @Test func `a broken read goes to the next node, a broken write is unknown and sent once`() async throws {
+    @Test func `a broken read is retried on the next node, a broken write is sent once and is unknown`() async throws {
         struct Broken: Error {}
         let broken = FakeNode("worker1") { _ in
             Response(status: .ok, body: ResponseBody(contentLength: 10) { _ in throw Broken() })

@@ -164,7 +164,7 @@ final class ScriptedController: ControllerService {
         try ask("policy \(policy.replicas) \(policy.write) \(policy.read)")
     }
 
-    func upgrade() async -> UpgradeDocument {
+    func upgradeStatus() async -> UpgradeDocument {
         UpgradeDocument(level: 6, newest: 6, finished: true, waitingFor: [])
     }
 

@@ -30,7 +30,9 @@ final class FakeNode: Sendable {
     }
 
     var routes: Routes {
-        Routes([], otherwise: Route("/*", label: "all", access: .nothing, inputs: [:]) { try await self.handle($0) })
+        Routes(
+            [],
+            otherwise: Route("/*", label: "all", access: .unauthenticated, inputs: [:]) { try await self.handle($0) })
     }
 
     private func handle(_ request: RequestContext) async throws -> Response {

@@ -33,7 +33,7 @@ import Testing
     ]
 
     @Test(arguments: SlowNodeTests.reads)
-    func `a read that hangs is asked of another node`(
+    func `a read that hangs is retried on another node`(
         target: String, method: HTTPMethodName, body: String?
     ) async throws {
         let (hanging, responding) = (SlowNodeTests.hanging("worker1"), SlowNodeTests.responding("worker2"))
@@ -58,7 +58,7 @@ import Testing
         }
     }
 
-    @Test func `a read that nobody answers has no unknown outcome`() async throws {
+    @Test func `a read without a response is a timeout, not an unknown outcome`() async throws {
         try await withCluster(nodes: [SlowNodeTests.hanging("worker1")]) { (cluster: Cluster) async throws in
             let response = try await cluster.request(.get, "/kv/a?timeout=1")
             #expect(response.status == 503 && response.body.contains(#""code":"timeout""#), "\(response)")
@@ -66,14 +66,14 @@ import Testing
         }
     }
 
-    @Test func `a node at its limit is not the end`() async throws {
+    @Test func `a watch goes to another node if one is at its stream limit`() async throws {
         let nodes = [SlowNodeTests.full("worker1"), SlowNodeTests.responding("worker2")]
         try await withCluster(nodes: nodes) { (cluster: Cluster) async throws in
             for _ in 0..<4 { #expect(try await cluster.request(.get, "/watch").status == 200) }
         }
     }
 
-    @Test func `when all are at their limit the client hears so`() async throws {
+    @Test func `the client gets 503 if all nodes are at their stream limit`() async throws {
         let nodes = [SlowNodeTests.full("worker1"), SlowNodeTests.full("worker2")]
         try await withCluster(nodes: nodes) { (cluster: Cluster) async throws in
             let response = try await cluster.request(.get, "/watch")
@@ -82,7 +82,7 @@ import Testing
     }
 
     /// Every stream keeps a connection to a node.
-    @Test func `streams take nothing from other requests`() async throws {
+    @Test func `open streams do not starve other requests of connections`() async throws {
         let node = FakeNode("worker1") { seen in
             guard seen.target == "/watch" else { return Response(status: .ok) }
             return Response(

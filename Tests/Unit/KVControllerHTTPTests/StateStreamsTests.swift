@@ -8,23 +8,23 @@ import Testing
 @testable import KVControllerHTTP
 
 @Suite struct StateStreamsTests {
-    @Test func `streams are counted when they are asked for, and no longer when nobody holds them`() throws {
+    @Test func `a stream counts toward the limit from its request until its response is released`() throws {
         let streams = StateStreams(service: ScriptedController(), streams: EventStreams())
-        var responses = try (0..<EventStreams.maximumStreams).map { _ in try streams.state() }
+        var responses = try (0..<EventStreams.maximumStreams).map { _ in try streams.streamState() }
         for _ in 0..<2 {
-            let problem = #expect(throws: Problem.self) { _ = try streams.state() }
+            let problem = #expect(throws: Problem.self) { _ = try streams.streamState() }
             #expect(problem?.code == "too_many_streams")
         }
         responses.removeLast()
-        responses.append(try streams.state())
-        #expect(throws: Problem.self) { _ = try streams.state() }
+        responses.append(try streams.streamState())
+        #expect(throws: Problem.self) { _ = try streams.streamState() }
         responses = []
-        _ = try streams.state()
+        _ = try streams.streamState()
     }
 
     /// Fifty open pages cost the controller no more than one.
-    @Test func `readers at one moment share one state`() async throws {
-        let shared = SharedState(service: ScriptedController())
+    @Test func `concurrent readers share one state sample`() async throws {
+        let shared = StateSampler(service: ScriptedController())
         let samples = try await withThrowingTaskGroup { group in
             for _ in 0..<50 { group.addTask { try await shared.current() } }
             return try await group.reduce(into: []) { $0.append($1) }
@@ -33,7 +33,7 @@ import Testing
         #expect(Set(samples.map(ObjectIdentifier.init)).count < 50)
     }
 
-    @Test func `changes are what differs from the last message, also when some were missed`() async throws {
+    @Test func `changes are relative to the last message sent, even if samples were skipped`() async throws {
         func state(_ epoch: UInt64, _ names: String...) async -> StateDocument {
             let service = ScriptedController()
             var health = await service.health()

@@ -10,7 +10,7 @@ import Testing
 @Suite(.timeLimit(.minutes(1))) struct StoppingTests {
     /// An open page, or a client that follows events, must not keep the process from exiting.
     @Test(arguments: ["/stream", "/events"])
-    func `a server that is told to stop ends its streams`(target: String) async throws {
+    func `a graceful shutdown closes open streams`(target: String) async throws {
         var logger = Logger(label: "test")
         logger.logLevel = .critical
         let (ports, bound) = AsyncStream.makeStream(of: Int.self)

@@ -14,7 +14,7 @@ import Testing
             .map(\.message)
     }
 
-    @Test func `a change is reported as planned work, and once, also by the next controller`() async throws {
+    @Test func `a backend change is reported as planned work, and once even if the controller restarts`() async throws {
         var cluster = try await started()
         var change = BackendChange(id: 1, from: "lmdb", to: "sqlite")
         (change.percent, change.bytesBefore) = (40, 3 << 20)
@@ -35,7 +35,7 @@ import Testing
             ])
     }
 
-    @Test func `a request reaches its node until that node has begun`() async throws {
+    @Test func `a compaction request is repeated until its node has started it`() async throws {
         var cluster = try await started()
         #expect(try await cluster.controller.compact("worker2"))
         #expect(try await cluster.beat(cluster.index("worker1"))?.compaction == nil)
@@ -49,7 +49,7 @@ import Testing
         #expect(busy?.message == "worker2 is compacting its lmdb backend: 0% done. Wait until it has finished.")
     }
 
-    @Test func `a node that is down or too old is not asked`() async throws {
+    @Test func `compaction is rejected for a node that is down or runs an older release`() async throws {
         var cluster = try await started()
         try cluster.change("worker1") { $0.isUp = false }
         try await cluster.run(10_000)

@@ -23,7 +23,7 @@ import Testing
         return await cluster.controller.health().reasons
     }
 
-    @Test func theOneThatIsWrongIsNamed() async throws {
+    @Test func theNodeWithTheWrongClockIsReported() async throws {
         let ahead = try await reasons([0, Self.hour, 40])
         #expect(ahead.count == 1)
         #expect(ahead.first?.hasPrefix("The clock of worker2 is 3600 s ahead, so keys") == true)
@@ -32,18 +32,18 @@ import Testing
         #expect(try await reasons([1_500, 0, -400]).isEmpty)
     }
 
-    @Test func theControllersOwnClockIsJudged() async throws {
+    @Test func theControllersOwnClockIsAlsoChecked() async throws {
         let reasons = try await reasons([Self.hour, Self.hour + 30, Self.hour])
         #expect(
             reasons.count == 1 && reasons.first?.hasPrefix("The clock of the controller is 3600 s behind") == true)
     }
 
-    @Test func whereNoMostClocksAgreeNobodyIsJudged() async throws {
+    @Test func noClockIsBlamedIfNoMajorityAgrees() async throws {
         let reasons = try await reasons([0, Self.hour, Self.hour])
         #expect(reasons.count == 2 && reasons.allSatisfy { $0.contains("one of them is wrong") })
     }
 
-    @Test func aClockThatIsSetRightIsForgivenWithoutARestart() async throws {
+    @Test func correctingAClockClearsTheAlarmWithoutARestart() async throws {
         var cluster = try await started(3)
         setClocks(&cluster, [0, Self.hour, 0])
         try await cluster.run(1_000)
@@ -55,7 +55,7 @@ import Testing
     }
 
     /// A delayed heartbeat carries an old time.
-    @Test func aSlowHeartbeatMakesNoClockWrong() async throws {
+    @Test func aDelayedHeartbeatIsNotClockSkew() async throws {
         var cluster = try await started(3)
         setClocks(&cluster, [0, 0, 0])
         try await cluster.run(1_000)

@@ -45,16 +45,16 @@ import Testing
             ])
     }
 
-    @Test func admissionAcceptsAnOfferOnlyFromItsRecipient() throws {
+    @Test func admissionAcceptsAnOfferedIDOnlyFromItsRecipient() throws {
         let cluster = try CoreCluster()
         let view = cluster.core.view
         var (admission, heartbeat) = (Admission(), cluster.heartbeat(0))
         (heartbeat.name, heartbeat.node) = ("new", NodeID(9))
         admission.offer(NodeID(9), to: heartbeat)
-        #expect(try admission.classify(heartbeat, view, isInvited: false, now: view.now) == .accepted(NodeID(9)))
+        #expect(try admission.classify(heartbeat, view, isInvited: false, now: view.now) == .offerAccepted(NodeID(9)))
         #expect(admission.checkInvariants(view.state) == ["the ID offered to new is in use or was never reserved"])
         heartbeat.incarnation += 1
-        #expect(try admission.classify(heartbeat, view, isInvited: false, now: view.now) == .new("it is new"))
+        #expect(try admission.classify(heartbeat, view, isInvited: false, now: view.now) == .needsNewID("it is new"))
         #expect(admission.offeredID(to: heartbeat) == nil)
     }
 
@@ -64,9 +64,9 @@ import Testing
         let events = EventRecorder(stored: [], logger: FakeCluster.silent, clock: cluster.fake.clock.clock)
         var (recovery, heartbeat) = (Recovery(), cluster.heartbeat(0))
         heartbeat.mapEpoch = 9
-        recovery.compare(heartbeat, as: .member, view, now: view.now, events: events)
-        recovery.compare(cluster.heartbeat(0), as: .member, view, now: view.now, events: events)
-        #expect(recovery.need(view) == .oldDirectory(node: "worker1", theirs: 9, ours: 1))
+        recovery.compareWithStoredState(heartbeat, as: .member, view, now: view.now, events: events)
+        recovery.compareWithStoredState(cluster.heartbeat(0), as: .member, view, now: view.now, events: events)
+        #expect(recovery.need(view) == .outdatedDirectory(node: "worker1", theirs: 9, ours: 1))
         #expect(events.eventLog.events.map(\.code) == ["recovery_needed"])
         recovery.complete()
         #expect(recovery.need(view) == nil)

@@ -5,7 +5,7 @@ import KVProtocols
 import Testing
 
 @Suite struct ControllerTests {
-    @Test func theFirstMapComesWhenAllConfiguredNodesAreThere() async throws {
+    @Test func theFirstMapIsCreatedWhenAllConfiguredNodesAreUp() async throws {
         var cluster = try FakeCluster(four)
         try cluster.stop("worker4")
         try await cluster.run(5000)
@@ -21,7 +21,7 @@ import Testing
         #expect(await cluster.kinds().contains(.clusterCreated))
     }
 
-    @Test func theFirstMapWaitsTenSecondsForMissingNodesAndThenTakesAMajority() async throws {
+    @Test func theFirstMapWaitsTenSecondsForMissingNodesAndThenUsesAMajority() async throws {
         var cluster = try FakeCluster(four)
         try cluster.stop("worker4")
         try await cluster.run(11_500)
@@ -50,7 +50,7 @@ import Testing
         #expect(await cluster.controller.health().verdict == .ok)
     }
 
-    @Test func aLostNodeIsReplacedAndPeopleAreTold() async throws {
+    @Test func aFailedNodeIsReplacedAndReported() async throws {
         var cluster = try await started()
         try cluster.stop("worker2")
         try await cluster.run(3500)
@@ -68,7 +68,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func aNodeThatReturnsInTimeKeepsEverything() async throws {
+    @Test func aNodeThatReturnsInTimeKeepsItsReplicas() async throws {
         var cluster = try await started()
         let before = try await cluster.map()
         try cluster.stop("worker2")
@@ -93,7 +93,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func aNodeThatReturnsDuringItsReplacementEndsIt() async throws {
+    @Test func aNodeThatReturnsDuringItsReplacementCancelsIt() async throws {
         var cluster = try await started()
         cluster.syncAfter = 1_000_000
         try cluster.stop("worker2")
@@ -130,7 +130,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func halfTheNodesLostAtOnceStopsMovesUntilOneReturns() async throws {
+    @Test func simultaneousFailureOfHalfTheNodesStopsMovesUntilOneReturns() async throws {
         var cluster = try await started()
         try cluster.stop("worker1", "worker2")
         let before = try await cluster.map()
@@ -144,7 +144,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func aPersonMayAcknowledgeTheAlarm() async throws {
+    @Test func anOperatorCanAcknowledgeTheAlarm() async throws {
         var cluster = try await started(four + ["worker5", "worker6"])
         try cluster.stop("worker1", "worker3", "worker5")
         try await cluster.run(20_000)
@@ -161,7 +161,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func flappingMovesNothing() async throws {
+    @Test func aFlappingNodeCausesNoMoves() async throws {
         var cluster = try await started()
         let before = try await cluster.map()
         for _ in 0..<6 {
@@ -182,14 +182,14 @@ import Testing
         try await cluster.run(until: isHealed)
     }
 
-    @Test func aPauseOfTheControllerIsNotHeldAgainstTheNodes() async throws {
+    @Test func aControllerPauseDoesNotMarkNodesAsFailed() async throws {
         var cluster = try await started()
         cluster.clock.advance(60_000)
         try await cluster.run(3000)
         #expect(await !cluster.kinds().contains(.failureDetected))
     }
 
-    @Test func drainingEmptiesANodeAndRemovingForgetsIt() async throws {
+    @Test func drainingMovesAllReplicasOffANodeAndRemovingDropsItFromTheMap() async throws {
         var cluster = try await started()
         try await cluster.controller.drain("worker2")
         #expect(try await cluster.controller.node("worker2").state == .draining)
@@ -214,7 +214,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func aDrainEndsAlthoughTheControllerStopsRightAfterAnnouncingThat() async throws {
+    @Test func aDrainCompletesEvenIfTheControllerCrashesRightAfterReportingCompletion() async throws {
         var cluster = try await started()
         try await cluster.controller.drain("worker2")
         for step in 0..<2_000 {

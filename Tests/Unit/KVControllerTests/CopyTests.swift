@@ -22,7 +22,7 @@ import Testing
         return try cluster.core.heartbeat(heartbeat)
     }
 
-    @Test(arguments: [false, true]) mutating func aCopyIsRejectedAndNamed(isOutdated: Bool) throws {
+    @Test(arguments: [false, true]) mutating func aCopyOfANodeIsRejectedAndReported(isOutdated: Bool) throws {
         let map = cluster.core.clusterMap
         let change = { (heartbeat: inout Heartbeat) in
             (heartbeat.address, heartbeat.mapEpoch) = ("staging:1", 99)
@@ -61,12 +61,12 @@ import Testing
         #expect(linked.isRelay == nil && linked.map?.node(named: "worker2")?.boot == 2)
     }
 
-    @Test func aNodeThatSaidItStopsIsSucceededImmediately() throws {
+    @Test func aNodeThatAnnouncedItsStopCanRestartImmediatelyAtANewAddress() throws {
         _ = try send(isNext: false) { $0.isStopping = true }
         #expect(try send(isNext: true) { $0.address = "new:1" }.map?.node(named: "worker2")?.address == "new:1")
     }
 
-    @Test func heartbeatsFromAnotherClusterAreNamed() throws {
+    @Test func heartbeatsFromAnotherClusterAreReported() throws {
         _ = try send(isNext: false) { ($0.name, $0.cluster) = ("extra", 7) }
         #expect(cluster.core.health().notes?.contains { $0.contains("arriving from extra (cluster ID 7)") } == true)
     }

@@ -32,7 +32,7 @@ struct CoreCluster {
             random: Generator(state: seed))
     }
 
-    mutating func loseController() throws { core = try Self.emptyCore(fake, seed: core.cluster) }
+    mutating func loseController() throws { core = try Self.emptyCore(fake, seed: core.clusterID) }
 
     func heartbeat(_ index: Int) -> Heartbeat {
         var heartbeat = fake.heartbeat(of: fake.nodes[index], core.clusterMap)

@@ -49,7 +49,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func aDiskThatIsFullNowAndThenIsToldOfOnce() async throws {
+    @Test func anIntermittentlyFullDiskIsReportedOnce() async throws {
         var cluster = try await started()
         for _ in 0..<20 {
             try cluster.change("worker3") { $0.reasons = $0.reasons.isEmpty ? [Self.full] : [] }
@@ -60,7 +60,7 @@ import Testing
         #expect(kinds == [.alarmRaised, .alarmCleared])
     }
 
-    @Test func aFullDiskThatFailsIsAFailure() async throws {
+    @Test func aFullDiskThatAlsoFailsCountsAsANodeFailure() async throws {
         var cluster = try await started()
         try cluster.change("worker3") { $0.reasons = [Self.full] }
         try await cluster.run(1000)

@@ -20,7 +20,7 @@ import Testing
         return cluster
     }
 
-    @Test func `a drain moves what the plan said`() async throws {
+    @Test func `a drain moves the replicas that its plan predicted`() async throws {
         var cluster = try await started(5) { $0 == "worker3" ? 100 : 500_000 }
         let held = try await cluster.controller.node("worker1").replicas
         let before = await cluster.controller.clusterMap
@@ -46,7 +46,7 @@ import Testing
         #expect(received == planned)
     }
 
-    @Test func `a plan says why a drain would be refused`() async throws {
+    @Test func `a plan explains why a drain would be rejected`() async throws {
         let cluster = try await started(3) { _ in 500_000 }
         let plan = try await cluster.controller.drainPlan("worker1")
         #expect(plan.partitions == 0 && plan.nodes.isEmpty)

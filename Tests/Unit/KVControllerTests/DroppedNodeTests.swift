@@ -39,10 +39,10 @@ import Testing
         #expect(reply.verdict == .refused && reply.isDropped == true && reply.node == heartbeat.node)
         let health = cluster.core.health()
         #expect(health.remarks.contains { $0.hasPrefix("The cluster has two continuations: worker2") })
-        #expect(health.advice?.contains { $0.when == .keepOther && $0.nodes == ["worker2"] } == true)
+        #expect(health.advice?.contains { $0.when == .keepOtherBranch && $0.nodes == ["worker2"] } == true)
     }
 
-    @Test mutating func `a dropped node's own recovery is only a note`() throws {
+    @Test mutating func `a recovery run on a dropped node produces only a status note`() throws {
         let members = try #require(cluster.core.clusterMap?.nodes.map(\.id))
         var heartbeat = cluster.heartbeat(1)
         (heartbeat.mapEpoch, heartbeat.dropped) = (90_000_000, members)
@@ -56,7 +56,7 @@ import Testing
         try cluster.core.remove("worker3")
     }
 
-    @Test mutating func `a node is removed only after its continuation has stopped`() throws {
+    @Test mutating func `a dropped node can be removed only after it has stopped serving separately`() throws {
         func removals() -> [[String]]? {
             cluster.core.health().advice?.filter { $0.when == .willNotReturn }.map(\.nodes)
         }
@@ -71,7 +71,7 @@ import Testing
         try cluster.core.remove("worker2")
     }
 
-    @Test mutating func `partitions that lack a node are not said to be synchronizing`() throws {
+    @Test mutating func `partitions that lack a node are not reported as synchronizing`() throws {
         try cluster.run(20_000)
         #expect(cluster.core.clusterMap?.partitions.contains(where: \.isJoint) == false)
         #expect(try cluster.core.policy().pending?.hasSuffix("Bring one back, or add one") == true)
@@ -79,24 +79,24 @@ import Testing
 
     @Test func `only a member at its own address is a witness`() {
         var heartbeat = cluster.heartbeat(0)
-        #expect(old.isWitness(heartbeat))
+        #expect(old.isTrustedWitness(heartbeat))
         heartbeat.peerAddress = "elsewhere:1"
-        #expect(!old.isWitness(heartbeat))
+        #expect(!old.isTrustedWitness(heartbeat))
         heartbeat = cluster.heartbeat(0)
         heartbeat.node = NodeID(77)
-        #expect(!old.isWitness(heartbeat))
+        #expect(!old.isTrustedWitness(heartbeat))
     }
 
-    @Test func `evidence ends with a new ID, with its witness, or with a completed recovery`() {
+    @Test func `evidence of a drop is voided by a new ID, the witness's removal or a completed recovery`() {
         let evidence = LeftBehind(node: NodeID(2), witness: NodeID(1), mapEpoch: old.epoch, wasServing: false)
-        #expect(evidence.holds(for: NodeID(2), map: old, fence: 0))
-        #expect(!evidence.holds(for: NodeID(9), map: old, fence: 0))
+        #expect(evidence.applies(for: NodeID(2), map: old, fence: 0))
+        #expect(!evidence.applies(for: NodeID(9), map: old, fence: 0))
         var map = old
         map.nodes.removeAll { $0.id == NodeID(1) }
-        #expect(!evidence.holds(for: NodeID(2), map: map, fence: 0))
+        #expect(!evidence.applies(for: NodeID(2), map: map, fence: 0))
         map = old
-        #expect(evidence.holds(for: NodeID(2), map: map, fence: 5_000_000), "the recovery has only begun")
+        #expect(evidence.applies(for: NodeID(2), map: map, fence: 5_000_000), "the recovery has only begun")
         map.epoch = 5_000_000
-        #expect(!evidence.holds(for: NodeID(2), map: map, fence: 5_000_000))
+        #expect(!evidence.applies(for: NodeID(2), map: map, fence: 5_000_000))
     }
 }

@@ -24,7 +24,7 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         switch request {
         case .read(let number), .readLocally(let number):
             records[number].map { .value($0.value, $0.version) } ?? .absent
-        case .swap(let number, let value, let version): write(value, to: number, over: version)
+        case .compareAndSwap(let number, let value, let version): write(value, to: number, over: version)
         case .create(let number, let value, _): write(value, to: number, over: nil)
         }
     }
@@ -70,7 +70,7 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
 
     /// All peers are connected, but only the first `senders` nodes get their heartbeats through.
     private func run(_ host: EmbeddedCore, senders: Int, for milliseconds: Int) throws {
-        system.status.connected = Set((1..<4).map { heartbeat($0).node })
+        system.status.connectedPeers = Set((1..<4).map { heartbeat($0).node })
         for _ in 0..<milliseconds / 100 {
             for index in 0..<senders { _ = try host.heartbeat(heartbeat(index)) }
             cluster.fake.clock.advance(100)
@@ -78,10 +78,10 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         }
     }
 
-    @Test func anUnreachableControllerFailsNoPeersAndTriesEachSuccessor() throws {
+    @Test func anUnreachableControllerMarksNoPeersAsFailedAndTriesEachSuccessor() throws {
         let host = node()
         try run(host, senders: 4, for: 100)
-        let core = try #require(host.active())
+        let core = try #require(host.activeCore())
         let map = try #require(core.clusterMap)
         try run(host, senders: 1, for: 5 * failAfter)
         let members: [NodeID] = map.system?.members ?? []
@@ -99,7 +99,7 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         #expect(system.transfers.isEmpty)
     }
 
-    @Test func anUnreachableControllerThatIsElectedAgainWaits() throws {
+    @Test func aReelectedUnreachableControllerDelaysItsNextLeadershipTransfer() throws {
         let host = node()
         try run(host, senders: 1, for: failAfter + 500)
         #expect(system.transfers.count == 1)
@@ -113,9 +113,9 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         #expect(system.transfers.count == 2)
     }
 
-    @Test func `a report of a drop counts only from a member that is not connected`() throws {
+    @Test func `a report that this node was dropped is accepted only from a disconnected member`() throws {
         let (host, me) = (node(), heartbeat(0).node)
-        system.status.connected = [heartbeat(1).node]
+        system.status.connectedPeers = [heartbeat(1).node]
         let claims = [
             heartbeat(1) { $0.dropped = [me] }, heartbeat(2) { ($0.dropped, $0.peerAddress) = ([me], "copy:2") },
             heartbeat(2) { ($0.dropped, $0.name, $0.node) = ([me], "removed", NodeID(9)) },
@@ -131,60 +131,60 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         #expect(throws: ControllerError.self) { try unprepared.retire() }
         #expect(!unprepared.isRetired)
         try cluster.core.retire()
-        #expect(throws: SystemChanges.retired) { try cluster.core.drain(four[0]) }
+        #expect(throws: SystemChanges.retiredError) { try cluster.core.drain(four[0]) }
         #expect(try cluster.core.heartbeat(heartbeat(0)).map == system.status.map)
-        #expect(throws: SystemChanges.retired) { try cluster.core.heartbeat(heartbeat(0) { $0.incarnation += 1 }) }
+        #expect(throws: SystemChanges.retiredError) { try cluster.core.heartbeat(heartbeat(0) { $0.incarnation += 1 }) }
     }
 
-    @Test func aSeedIsOnlyWrittenUnderItsOwnMembership() {
+    @Test func seedStateIsWrittenOnlyUnderItsOwnMembership() {
         system.elect(2, epoch: 1_000_000)
-        #expect(node().active() == nil)
+        #expect(node().activeCore() == nil)
         #expect(system.writes == [])
     }
 
-    @Test func recordsThatRepairHasEmptiedAreSeededLikeAbsentOnes() throws {
+    @Test func recordsClearedByRepairAreSeededLikeAbsentOnes() throws {
         for number in 0..<3 { _ = system.run(.create(number, SystemRequest.emptyValue, .zero)) }
-        let core = try #require(node().active())
+        let core = try #require(node().activeCore())
         #expect(core.clusterMap?.partitions == cluster.core.clusterMap?.partitions)
-        #expect(system.writes.last == SystemPersistence.headRecord)
-        #expect(try #require(node().active()).clusterMap == core.clusterMap)
+        #expect(system.writes.last == SystemPersistence.headRecordNumber)
+        #expect(try #require(node().activeCore()).clusterMap == core.clusterMap)
     }
 
-    @Test func aStaleControllerCommitsAndRejectsNothing() throws {
+    @Test func aStaleControllerNeitherCommitsChangesNorRejectsNodes() throws {
         let (writer, judge, bystander) = (node(), node(), node())
-        let stale = try #require(writer.active())
-        _ = (judge.active(), bystander.active())
-        let current = try #require(node().active())
+        let stale = try #require(writer.activeCore())
+        _ = (judge.activeCore(), bystander.activeCore())
+        let current = try #require(node().activeCore())
         try current.drain(four[0])
         #expect(throws: ControllerError.notActive) { try stale.drain(four[1]) }
-        #expect(writer.active()?.clusterMap == current.clusterMap)
+        #expect(writer.activeCore()?.clusterMap == current.clusterMap)
         #expect(throws: ControllerError.notActive) { try judge.heartbeat(heartbeat(1) { $0.name = "stranger" }) }
         let ahead = heartbeat(1) { $0.mapEpoch = current.clusterMap!.epoch }
         #expect(throws: ControllerError.notActive) { try bystander.heartbeat(ahead) }
-        #expect(bystander.active()?.health().recoveryNeeded == false)
+        #expect(bystander.activeCore()?.health().recoveryNeeded == false)
     }
 
     @Test func anUnknownOutcomeIsReportedAndThenRead() throws {
         let host = node()
-        let core = try #require(host.active())
+        let core = try #require(host.activeCore())
         let before = core.clusterMap
         system.losesNextResponse = true
         #expect(throws: ControllerError.outcomeUnknown) { try core.drain(four[0]) }
         #expect(core.clusterMap == before)
-        #expect(host.active()?.clusterMap?.node(named: four[0])?.isDraining == true)
+        #expect(host.activeCore()?.clusterMap?.node(named: four[0])?.isDraining == true)
     }
 
     @Test func aReelectionKeepsTheCoreAndATakeoverKeepsPositionsAndEvents() throws {
         let host = node()
-        let core = try #require(host.active())
+        let core = try #require(host.activeCore())
         system.elect(2)
         #expect(try host.heartbeat(heartbeat(1) { $0.durable = 1_000_000 }).ballot?.counter == 2)
-        #expect(host.active() === core)
+        #expect(host.activeCore() === core)
         core.flush()
-        #expect(system.writes.count { $0 == SystemPersistence.headRecord } == 1)
+        #expect(system.writes.count { $0 == SystemPersistence.headRecordNumber } == 1)
         let successor = node()
         #expect(try successor.heartbeat(heartbeat(1) { $0.durable = 999_999 }).verdict == .refused)
-        #expect(successor.active()?.events().events.contains { $0.kind == .clusterCreated } == true)
+        #expect(successor.activeCore()?.events().events.contains { $0.kind == .clusterCreated } == true)
     }
 
     @Test func anAcknowledgedAlarmSurvivesAnImmediateTakeover() throws {
@@ -194,12 +194,12 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
             cluster.fake.clock.advance(100)
             host.tick()
         }
-        let core = try #require(host.active())
+        let core = try #require(host.activeCore())
         #expect(try core.acknowledgeAlarm().count == 2)
-        #expect(node().active()?.view.state.acknowledged.count == 2)
+        #expect(node().activeCore()?.view.state.acknowledged.count == 2)
     }
 
-    @Test func anOfferOfAnEarlierControllerIsReplaced() throws {
+    @Test func aNodeIDOfferedByAnEarlierControllerIsReplaced() throws {
         let first = node()
         var wiped = heartbeat(3) { ($0.node, $0.incarnation, $0.mapEpoch) = (NodeID(0), 77, 0) }
         var offers: [NodeID] = []
@@ -217,7 +217,7 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         let host = node()
         for isSkewed in [false, true] {
             _ = try host.heartbeat(heartbeat(1) { $0.wallMilliseconds = 1 })
-            #expect(host.active()?.health().reasonCodes?.contains(.clockSkew) == isSkewed)
+            #expect(host.activeCore()?.health().reasonCodes?.contains(.clockSkew) == isSkewed)
             cluster.fake.clock.advance(2_000)
         }
     }
@@ -232,11 +232,11 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
                 _ = try host.heartbeat(heartbeat(index) { $0.settingsChecksum = checksum })
             }
             host.tick()
-            #expect((host.active()?.view.settings.checksum == changed.checksum) == (agreeing == 4))
+            #expect((host.activeCore()?.view.settings.checksum == changed.checksum) == (agreeing == 4))
         }
     }
 
-    @Test(arguments: [false, true]) func aSingleFounderWaitsForJoinedNodes(hearsOne: Bool) {
+    @Test(arguments: [false, true]) func aSingleFounderCreatesNoClusterIfAJoinedNodeSendsHeartbeats(hearsOne: Bool) {
         system.status = SystemStatus()
         var settings = cluster.fake.settings
         settings.nodes = [four[0]]
@@ -248,7 +248,7 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         #expect((try? host.heartbeat(empty))?.verdict == (hearsOne ? nil : .newIdentity))
     }
 
-    @Test(arguments: [false, true]) func foundingWaitsForEveryNode(lastHasMap: Bool) {
+    @Test(arguments: [false, true]) func clusterCreationWaitsForEveryNode(lastHasMap: Bool) {
         system.status = SystemStatus()
         let host = node(mayCreateCluster: true)
         let empty = four.indices.map { heartbeat($0) { ($0.node, $0.cluster, $0.mapEpoch) = (NodeID(0), 0, 0) } }

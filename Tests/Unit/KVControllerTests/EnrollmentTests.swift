@@ -8,7 +8,7 @@ import Testing
 @Suite struct EnrollmentTests {
     private func invite(_ cluster: CoreCluster, _ name: String = "extra") throws -> JoinTicket {
         let id = try cluster.core.invite(name, seconds: 5).invitation.flatMap { UInt64($0) }
-        return JoinTicket(cluster: cluster.core.cluster, invitation: try #require(id))
+        return JoinTicket(cluster: cluster.core.clusterID, invitation: try #require(id))
     }
 
     private func add(_ ticket: JoinTicket, to cluster: inout CoreCluster) {
@@ -18,7 +18,7 @@ import Testing
     }
 
     private func token(_ number: Int, prefix: String = "") -> TokenLedger.Token {
-        .init(name: "t\(number)", sha256: SHA256.hexadecimal(Array("\(number)".utf8)), rights: "admin", prefix: prefix)
+        .init(name: "t\(number)", sha256: SHA256.hexDigest(Array("\(number)".utf8)), rights: "admin", prefix: prefix)
     }
 
     private func send(_ ledger: TokenLedger, from index: Int, _ cluster: CoreCluster) throws -> HeartbeatReply {
@@ -92,7 +92,7 @@ import Testing
         let cluster = try CoreCluster()
         let tokens = (0..<200).map { token($0, prefix: String(repeating: "\u{1}", count: 480)) }
         let full = TokenLedger(tokens: Array(tokens.prefix(173)))
-        #expect(try JSONEncoder().encode(full).count <= full.size)
+        #expect(try JSONEncoder().encode(full).count <= full.encodedBytes)
         #expect(try send(full, from: 0, cluster).tokens == nil)
         #expect(try cluster.core.tokens().lagging == ["worker2", "worker3", "worker4"])
         #expect(throws: ControllerError.self) { try cluster.core.replaceToken("t199", with: tokens[199]) }
@@ -122,7 +122,7 @@ import Testing
 
     @Test func onlyMembersAddAuditEventsAndEachOnce() throws {
         var cluster = try CoreCluster()
-        add(JoinTicket(cluster: cluster.core.cluster, invitation: 1), to: &cluster)
+        add(JoinTicket(cluster: cluster.core.clusterID, invitation: 1), to: &cluster)
         for index in [4, 0, 0] {
             var heartbeat = cluster.heartbeat(index)
             heartbeat.audit = [
@@ -136,7 +136,7 @@ import Testing
         #expect(audits.map(\.id) == ["0"] && audits.first?.target?.count == AuditRecord.maximumLength)
     }
 
-    @Test func bothFeaturesWaitForTheUpgrade() async throws {
+    @Test func invitationsAndTokenManagementRequireAFinishedUpgrade() async throws {
         var cluster = try FakeCluster(four, partitions: 8)
         cluster.nodes[0].level = 7
         try await cluster.run(3000)

@@ -9,7 +9,7 @@ import Testing
 @Suite struct ExtremeHeartbeatTests {
     private static let seeds = TestRun.extremeSeeds ?? 0...149
 
-    @Test func `no heartbeat traps or exhausts a counter`() throws {
+    @Test func `no heartbeat crashes the controller or exhausts a counter`() throws {
         var (accepted, recoveries) = (0, 0)
         for seed in Self.seeds {
             var cluster = try CoreCluster()
@@ -32,7 +32,7 @@ import Testing
             run(3)
             guard let map = cluster.core.clusterMap else { continue }
             let reply = HeartbeatReply(verdict: .welcome, cluster: map.cluster, node: NodeID(1), map: map)
-            #expect(throws: Never.self, "seed \(seed)") { try reply.checked() }
+            #expect(throws: Never.self, "seed \(seed)") { try reply.validated() }
             #expect(map.epoch < CounterRange.plausibleLimit + 1 << 41, "seed \(seed)")
             #expect(
                 cluster.core.view.state.nextNode < CounterRange.plausibleNodeLimit.rawValue + 1 << 21, "seed \(seed)")
@@ -43,7 +43,9 @@ import Testing
     @Test(
         arguments: [1 << 61, CounterRange.plausibleLimit, CounterRange.plausibleLimit + 1, CounterRange.limit - 1]
             as [UInt64])
-    func `a recovery exceeds every ballot of a restore, and believes none far beyond`(ballot: UInt64) throws {
+    func `a recovery's epoch exceeds every restored ballot, and implausible ballots are distrusted`(ballot: UInt64)
+        throws
+    {
         var cluster = try CoreCluster()
         cluster.fake.nodes[1].adjust = { if $0.holdings != nil { $0.holdings?.partitions[0].ballot = ballot } }
         try cluster.loseController()
@@ -58,14 +60,14 @@ import Testing
         #expect(try cluster.recover(request).done && cluster.core.clusterMap!.epoch < 1 << 41)
     }
 
-    @Test func `counters are rejected and statistics are clamped`() throws {
+    @Test func `out-of-range counters are rejected and statistics are clamped`() throws {
         var heartbeat = try CoreCluster().heartbeat(0)
         (heartbeat.keys, heartbeat.incarnation) = (.max, .max)
-        #expect(try heartbeat.checked().keys == 1 << 48)
+        #expect(try heartbeat.validated().keys == 1 << 48)
         heartbeat.holdings = Holdings(
             fence: 0, map: nil,
             partitions: [.init(partition: PartitionID(0), membership: .none, ballot: .max, hasRecords: true)])
-        #expect(throws: RangeError.self) { try heartbeat.checked() }
+        #expect(throws: RangeError.self) { try heartbeat.validated() }
     }
 
     /// - Returns: 1 if the extreme heartbeat passed the decoder's checks.
@@ -79,7 +81,7 @@ import Testing
                 var random = SplitMix64(
                     seed: seed.isMultiple(of: 2) ? seed : seed << 32 + UInt64(cluster.fake.clock.now))
                 let full = complete(heartbeat, holdings: cluster.fake.nodes[index].holdings)
-                if let extreme = try? ExtremeJSON.mutate(full, using: &random)?.checked() {
+                if let extreme = try? ExtremeJSON.mutate(full, using: &random)?.validated() {
                     (heartbeat, accepted) = (extreme, 1)
                 }
             }

@@ -13,7 +13,7 @@ import Testing
         return cluster
     }
 
-    @Test func `a node of the old release hands over, then sends its clients away, until it was started again`()
+    @Test func `an old-release node transfers leadership, then is rejected until it restarts`()
         async throws
     {
         var cluster = try await old()
@@ -35,7 +35,7 @@ import Testing
         #expect(cluster.nodes[index].verdicts.last == .welcome)
     }
 
-    @Test func `a node that changes its mind is welcome after ten minutes`() async throws {
+    @Test func `a node that does not stop after a handover is accepted again after ten minutes`() async throws {
         var cluster = try await old()
         let index = try cluster.index("worker1")
         try await cluster.controller.handOver("worker1")
@@ -47,7 +47,7 @@ import Testing
         #expect(cluster.nodes[index].verdicts.last == .welcome)
     }
 
-    @Test func `a node of this release is never refused for it`() async throws {
+    @Test func `a node of the current release is never rejected because of a handover`() async throws {
         var cluster = try await started()
         try await cluster.controller.handOver("worker1")
         try await cluster.run(5000)
@@ -56,7 +56,7 @@ import Testing
         #expect(!cluster.nodes[0].verdicts.contains(.refused))
     }
 
-    @Test func `a node that partitions need at the moment is not to be stopped`() async throws {
+    @Test func `a handover is rejected if partitions would be unavailable without the node`() async throws {
         var cluster = try await old()
         try cluster.stop("worker2")
         try await cluster.run(4000)

@@ -7,7 +7,7 @@ import Testing
 /// Successive failures, nodes that come and go, and the status that operators see. Time is simulated, so every run is
 /// the same.
 @Suite struct HealingTests {
-    @Test func failuresInARowAreRepairedOneAfterTheOther() async throws {
+    @Test func consecutiveFailuresAreEachRepaired() async throws {
         var cluster = try await started(6)
         for name in ["worker1", "worker2", "worker3"] {
             let held = try await cluster.controller.node(name).replicas
@@ -27,7 +27,7 @@ import Testing
     }
 
     /// Each step of a move waits for a heartbeat.
-    @Test func moreHeartbeatsAreWantedWhilePartitionsMove() async throws {
+    @Test func fasterHeartbeatsAreRequestedWhilePartitionsMove() async throws {
         var cluster = try await started(6)
         let index = try cluster.index("worker2")
         #expect(try await cluster.beat(index)?.nextMilliseconds == nil)
@@ -40,7 +40,7 @@ import Testing
     }
 
     /// The response to the heartbeat that reports a finished move carries the next step, without a tick in between.
-    @Test func theEndOfAMoveWaitsForNoTick() async throws {
+    @Test func aMoveFinishesWithoutWaitingForATick() async throws {
         var cluster = try await started(6, partitions: 64)
         cluster.syncAfter = 3000
         try cluster.stop("worker1")
@@ -70,7 +70,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func aFailureDuringADrainIsRepairedFirstAndTheDrainGoesOn() async throws {
+    @Test func aFailureDuringADrainIsRepairedFirstAndTheDrainContinues() async throws {
         var cluster = try await started(5)
         cluster.syncAfter = 3000
         try await cluster.controller.drain("worker1")
@@ -84,7 +84,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func aDrainingNodeThatDiesIsEmptiedAllTheSame() async throws {
+    @Test func aDrainCompletesEvenIfTheNodeDies() async throws {
         var cluster = try await started(6)
         cluster.syncAfter = 3000
         try await cluster.controller.drain("worker3")
@@ -107,7 +107,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func aNodeReplacedUnderItsNameWhileItDrainsIsDrainedAtOnce() async throws {
+    @Test func aNodeWipedDuringItsDrainIsDrainedImmediately() async throws {
         var cluster = try await started(6)
         cluster.syncAfter = 3000
         try await cluster.controller.drain("worker2")
@@ -120,7 +120,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func newNodesGetTheirShareWithTheFewestCopies() async throws {
+    @Test func newNodesGetTheirShareWithTheFewestReplicaMoves() async throws {
         let names = (1...6).map { "worker\($0)" }
         var cluster = try FakeCluster(Array(names.prefix(4)), configured: names, partitions: 16)
         try await cluster.run(12_000)
@@ -139,7 +139,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func aNewNodeReceivesFewCopiesAtOnce() async throws {
+    @Test func aNewNodeReceivesALimitedNumberOfReplicasConcurrently() async throws {
         let names = (1...5).map { "worker\($0)" }
         var cluster = try FakeCluster(Array(names.prefix(4)), configured: names, partitions: 32)
         try await cluster.run(12_000)
@@ -159,7 +159,7 @@ import Testing
         #expect(await cluster.controller.partitions().work.isEmpty)
     }
 
-    @Test func replicasFollowWeights() async throws {
+    @Test func replicaCountsFollowNodeWeights() async throws {
         var cluster = try FakeCluster((1...5).map { "worker\($0)" }, partitions: 16)
         try cluster.change("worker5") { $0.weight = 200 }
         try await cluster.run(3000)

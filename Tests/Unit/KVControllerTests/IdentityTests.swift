@@ -6,7 +6,7 @@ import Testing
 
 /// Node identities: empty, swapped, foreign and rolled-back directories, and two processes with one name.
 @Suite struct IdentityTests {
-    @Test func aNewNodeGetsANumberAndTheCluster() async throws {
+    @Test func aNewNodeGetsANodeIDAndTheClusterID() async throws {
         var cluster = try FakeCluster(four)
         try await cluster.run(500)
         for node in cluster.nodes { #expect(node.verdicts == [.newIdentity, .welcome]) }
@@ -14,14 +14,14 @@ import Testing
         #expect(await cluster.controller.cluster == cluster.nodes[0].cluster)
     }
 
-    @Test func aNodeThatIsNotConfiguredIsRefused() async throws {
+    @Test func aNodeThatIsNotConfiguredIsRejected() async throws {
         var cluster = try FakeCluster(["worker1", "stranger"], configured: four)
         try await cluster.run(1000)
         #expect(cluster.nodes[1].verdicts.last == .refused)
         #expect(cluster.nodes[1].reason.contains("stranger"))
     }
 
-    @Test func anotherClustersDirectoryIsRefused() async throws {
+    @Test func anotherClustersDirectoryIsRejected() async throws {
         var cluster = try await started()
         try cluster.change("worker2") { $0.cluster += 1 }
         try await cluster.run(1000)
@@ -34,7 +34,7 @@ import Testing
         #expect(await cluster.kinds("worker2").last == .alarmCleared)
     }
 
-    @Test func anEmptiedDirectoryIsANewMemberAndItsOldReplicasAreReplacedAtOnce() async throws {
+    @Test func aWipedDirectoryIsANewMemberAndItsOldReplicasAreReplacedImmediately() async throws {
         var cluster = try await started()
         try cluster.change("worker2") { $0.empty(incarnation: 99) }
         try await cluster.run(3500)
@@ -49,7 +49,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func aDirectoryThatWasReplacedCannotComeBack() async throws {
+    @Test func aDirectoryThatWasReplacedCannotRejoin() async throws {
         var cluster = try await started()
         let old = cluster.nodes[1]
         try cluster.change("worker2") { $0.empty(incarnation: 99) }
@@ -76,7 +76,7 @@ import Testing
         #expect(cluster.nodes[1].verdicts.filter { $0 == .newIdentity }.count == 2)
     }
 
-    @Test func aDirectoryOnWhichDataDependsIsRefusedInstead() async throws {
+    @Test func aRolledBackDirectoryIsRejectedWhileAReadQuorumNeedsIt() async throws {
         var cluster = try await started()
         try cluster.stop("worker3")
         try await cluster.run(3500)
@@ -94,7 +94,7 @@ import Testing
 
     /// The machines with the newest writes are restored from backups while a third is down. Both were intact a moment
     /// ago, and neither may be wiped just because the other still seems intact.
-    @Test(arguments: [1, 2]) func machinesThatArePutBackTogetherKeepWhatTheyHave(heartbeatsBetween: Int) async throws {
+    @Test(arguments: [1, 2]) func machinesRestoredTogetherKeepTheirData(heartbeatsBetween: Int) async throws {
         var cluster = try await started(3)
         try cluster.stop("worker3")
         for name in ["worker1", "worker2"] { try cluster.change(name) { $0.durable = 900 } }
@@ -112,7 +112,7 @@ import Testing
         }
     }
 
-    @Test func aSecondProcessOfTheSameNameIsRefusedWhileTheFirstGoesOn() async throws {
+    @Test func aSecondProcessWithTheSameNameIsRejectedWhileTheFirstRuns() async throws {
         var cluster = try await started()
         var second = cluster.nodes[1]
         second.address = "127.0.0.1:9999"
@@ -128,7 +128,7 @@ import Testing
         #expect(cluster.nodes[1].id == NodeID(2))
     }
 
-    @Test func anOldProcessThatGoesOnAfterANewerBootIsRefused() async throws {
+    @Test func anOldProcessStillRunningAfterANewerBootIsRejected() async throws {
         var cluster = try await started()
         var old = cluster.nodes[1]
         try cluster.change("worker2") { $0.boot = 2 }
@@ -169,7 +169,7 @@ import Testing
         #expect(await cluster.kinds("worker2").last == .nodeUp)
     }
 
-    @Test func aResponseThatWasLostIsGivenAgain() async throws {
+    @Test func aRetriedHeartbeatGetsTheSameResponse() async throws {
         let cluster = try FakeCluster(four)
         let hello = cluster.heartbeat(of: cluster.nodes[0], nil)
         let first = try await cluster.controller.heartbeat(hello)

@@ -6,7 +6,7 @@ import Testing
 
 /// The events and reason codes that operators see.
 @Suite struct IncidentTests {
-    @Test func anOutageIsLoggedWithItsLengthAndEachReturnOnce() async throws {
+    @Test func anOutageIsLoggedWithItsDurationAndEachNodeReturnOnce() async throws {
         var cluster = try await started(4)
         try cluster.stop("worker2", "worker3")
         try await cluster.run(30_000)
@@ -71,7 +71,7 @@ import Testing
     }
 
     @Test func timestampsKeepTheirMilliseconds() {
-        #expect(ControllerClock.text(ofWall: 7) == "1970-01-01T00:00:00.007Z")
-        #expect(ControllerClock.text(ofWall: 253_402_300_799_999) == "9999-12-31T23:59:59.999Z")
+        #expect(ControllerClock.iso8601Text(ofWallMilliseconds: 7) == "1970-01-01T00:00:00.007Z")
+        #expect(ControllerClock.iso8601Text(ofWallMilliseconds: 253_402_300_799_999) == "9999-12-31T23:59:59.999Z")
     }
 }

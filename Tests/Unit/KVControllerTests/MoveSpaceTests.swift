@@ -23,7 +23,7 @@ import Testing
     }
 
     @Test(arguments: [(6_500, 6), (7_500, 3), (9_000, 0)])
-    func `a drain waits for space as its plan said, and then continues`(capacity: Int, waiting: Int) throws {
+    func `a drain waits for space as its plan predicted, and then continues`(capacity: Int, waiting: Int) throws {
         var cluster = try CoreCluster()
         try run(&cluster, capacity: capacity)
         let plan = try cluster.core.drainPlan("worker1")
@@ -38,7 +38,7 @@ import Testing
     }
 
     @Test(arguments: [(6_500, 8), (7_500, 4), (9_000, 0)])
-    func `a policy adds the replicas that its plan said`(capacity: Int, waiting: Int) throws {
+    func `a policy change adds the replicas that its plan predicted`(capacity: Int, waiting: Int) throws {
         var cluster = try CoreCluster()
         try run(&cluster, capacity: capacity)
         let policy = try ReplicationPolicy(replicas: 4, write: 3, read: 2)

@@ -44,7 +44,7 @@ extension FakeCluster {
         #expect(reply?.isYielding == true)
     }
 
-    @Test(arguments: [false, true]) func oneWayCutIsolatesANode(isInbound: Bool) async throws {
+    @Test(arguments: [false, true]) func oneWayLinkFailureIsolatesANode(isInbound: Bool) async throws {
         var cluster = try await started(3)
         for name in ["worker1", "worker2"] where isInbound {
             try await cluster.report(name) { $0.unreachable = [NodeID(3)] }
@@ -98,7 +98,7 @@ extension FakeCluster {
         #expect(cluster.nodes[0].id == NodeID(1) && cluster.nodes[0].verdicts.last == .refused)
     }
 
-    @Test func quarantinedReplicaJoinsAgainEmpty() async throws {
+    @Test func quarantinedReplicaRejoinsEmpty() async throws {
         var cluster = try await started(3)
         try await cluster.quarantine(5, on: "worker2")
         try await cluster.run(3_000)
@@ -111,11 +111,12 @@ extension FakeCluster {
     @Test func recoveryKeepsARestoredCopyWhenAnotherIsQuarantined() async throws {
         let cluster = try await started(3)
         var witnesses = cluster.nodes.map {
-            RecoveryPlan.Witness(node: PlacementNode(id: $0.id), isRestored: $0.id == NodeID(1), holdings: $0.holdings)
+            RecoveryPlan.ReportingNode(
+                node: PlacementNode(id: $0.id), isRestored: $0.id == NodeID(1), holdings: $0.holdings)
         }
         witnesses[2].holdings.partitions[5].isQuarantined = true
-        let plan = RecoveryPlan(epoch: 100, maps: [try await cluster.map()], witnesses: witnesses)
-        #expect(plan.incomplete == [5])
+        let plan = RecoveryPlan(epoch: 100, maps: [try await cluster.map()], reporters: witnesses)
+        #expect(plan.incompletePartitions == [5])
         #expect(plan.partitions[5].previous == [NodeID(1), NodeID(2), NodeID(3)])
         #expect(plan.partitions[5].joinEpoch(of: NodeID(1)) == 0)
     }

@@ -36,7 +36,7 @@ import Testing
             health.reasons[0].contains("for 15 s, now in 2 partitions: the votes of worker4 do not reach worker2 and"))
     }
 
-    @Test func `a series that has ended is not reported`() throws {
+    @Test func `a series of failures that has ended is not reported`() throws {
         #expect(try health([(40_000, 9_000)]).verdict == .ok)
     }
 }

@@ -16,7 +16,7 @@ import Testing
         let plan = try cluster.recover(rehearsal)
         let expected = map.partitions.indices.filter { !map.partitions[$0].contains(NodeID(1)) }
         #expect(plan.lost == expected && !expected.isEmpty && plan.incomplete.count == 8)
-        #expect(PlanAdvice(plan, rehearsal).losses.count == 2)
+        #expect(PlanAdvice(plan, rehearsal).lossDescriptions.count == 2)
         let restore = try cluster.recover(RecoveryRequest(acceptsLoss: true)).advice?.last
         let list = Wording.ranges(expected, separator: ",")
         #expect(restore?.commands.map(\.run) == ["kv snapshot restore --partitions \(list) FILE"])
@@ -26,7 +26,7 @@ import Testing
             (Array(expected.dropFirst()), "mode=keep partitions=0-7"),
         ]
         for (lost, target) in restores {
-            #expect(cluster.core.health().advice?.contains(Advice.restore(lost)) == true)
+            #expect(cluster.core.health().advice?.contains(Advice.restoreSnapshotStep(lost)) == true)
             let record = AuditRecord(
                 id: target, timeMs: 1, action: "snapshot.restore_end", target: target, token: nil, client: "", via: nil,
                 outcome: "ok")
@@ -51,7 +51,7 @@ import Testing
         #expect(try cluster.recover(request).done)
     }
 
-    @Test func `without evidence a plan names its assumption, and with it expects a loss everywhere`() throws {
+    @Test func `a plan states its assumption, or expects loss everywhere if a node was dropped`() throws {
         var cluster = try CoreCluster()
         try cluster.fake.stop("worker1")
         try cluster.loseController()
@@ -65,14 +65,14 @@ import Testing
         #expect(plan.incomplete == Array(0..<8) && plan.leftBehind == ["worker2"] && plan.lost == nil)
     }
 
-    @Test func `a node to stop that has only a number is explained`() throws {
+    @Test func `the advice explains a node to stop that is known only by its ID`() throws {
         var cluster = try CoreCluster()
         try cluster.fake.stop("worker2", "worker3")
         try cluster.run(5_000)
         var plan = try cluster.recover(rehearsal)
         #expect(PlanAdvice(plan, rehearsal).noteOnUnnamedNodes == nil)
         plan.nodesToStop.append("node 7")
-        let step = try #require(PlanAdvice(plan, rehearsal).steps().last)
+        let step = try #require(PlanAdvice(plan, rehearsal).stepsBeforeRecovery().last)
         #expect(step.nodes == ["worker2", "worker3"] && step.text.contains("node 7: a number is the former ID"))
     }
 
@@ -80,7 +80,7 @@ import Testing
         ("/var/lib/kv", "/var/lib/kv"), ("", "''"), ("a b", "'a b'"), ("$(x)", "'$(x)'"), ("~", "'~'"),
         ("it's", #"'it'\''s'"#), ("'\u{301}", "''\\''\u{301}'"),
     ])
-    func `a path in a command stays one word`(text: String, word: String) {
-        #expect(Array(Wording.shellWord(text).utf8) == Array(word.utf8))
+    func `a path in a command is quoted as one shell word`(text: String, word: String) {
+        #expect(Array(Wording.shellQuoted(text).utf8) == Array(word.utf8))
     }
 }

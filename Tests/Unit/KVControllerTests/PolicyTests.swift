@@ -13,7 +13,7 @@ import Testing
         try await cluster.controller.policy().partitionsLeft == 0
     }
 
-    @Test func aClusterOfOneGrows() async throws {
+    @Test func aSingleNodeClusterGrowsToThreeReplicas() async throws {
         var cluster = try await started(["worker1"], partitions: 8)
         #expect(try await copies(cluster) == [1])
         #expect(await cluster.controller.health().verdict == .ok)
@@ -32,7 +32,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func theCommandChangesCopiesAndQuorums() async throws {
+    @Test func thePolicyCommandChangesReplicationFactorAndQuorums() async throws {
         var cluster = try await started(5)
         for (replicas, write, read) in [(5, 3, 3), (2, 2, 1), (3, 1, 3), (3, 2, 2)] {
             let policy = try ReplicationPolicy(replicas: replicas, write: write, read: read)
@@ -59,7 +59,7 @@ import Testing
     }
 
     @Test(arguments: [(2, 2, 1), (1, 1, 1), (3, 1, 3)])
-    func theFileAloneTakesNothingAway(replicas: Int, write: Int, read: Int) async throws {
+    func theConfigurationFileAloneCannotWeakenThePolicy(replicas: Int, write: Int, read: Int) async throws {
         var cluster = try await started(4)
         let weaker = try ReplicationPolicy(replicas: replicas, write: write, read: read)
         cluster.settings.policy = weaker
@@ -77,7 +77,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func moreReplicasThanNodesAreRefused() async throws {
+    @Test func moreReplicasThanNodesAreRejected() async throws {
         let cluster = try await started(3)
         let error = await #expect(throws: ControllerError.self) {
             try await cluster.controller.setPolicy(ReplicationPolicy(replicas: 5, write: 3, read: 3))
@@ -86,7 +86,7 @@ import Testing
         #expect(try await cluster.controller.policy().says(.standard))
     }
 
-    @Test func aNodeWhoseFileSaysSomethingElseIsNamed() async throws {
+    @Test func aNodeConfiguredWithADifferentPolicyIsReported() async throws {
         let cluster = try await started(3)
         var heartbeat = cluster.heartbeat(of: cluster.nodes[1], try await cluster.map())
         heartbeat.policy = try ReplicationPolicy(replicas: 3, write: 1, read: 3)
@@ -96,7 +96,7 @@ import Testing
         #expect(await cluster.controller.health().verdict == .ok)
     }
 
-    @Test func aNodeWhoseFileNamesAnotherClusterIsNamed() async throws {
+    @Test func aNodeConfiguredForAnotherClusterIsReported() async throws {
         let cluster = try await started(3)
         var heartbeat = cluster.heartbeat(of: cluster.nodes[1], try await cluster.map())
         heartbeat.clusterName = cluster.settings.cluster

@@ -27,7 +27,7 @@ import Testing
         #expect(await cluster.controller.partitions().partitions.allSatisfy { $0.progress == nil })
     }
 
-    @Test func whatTakesLongIsToldOfSeldom() async throws {
+    @Test func progressOfALongMoveIsReportedAtGrowingIntervals() async throws {
         var cluster = try await started(6)
         cluster.syncAfter = 1_000_000
         try cluster.stop("worker1")
@@ -41,7 +41,7 @@ import Testing
         #expect(try #require(event.durationMs) >= 70_000)
     }
 
-    @Test func failuresReturnsAndDrainsCarryCountsAndTimes() async throws {
+    @Test func failureReturnAndDrainEventsIncludeCountsAndDurations() async throws {
         var cluster = try await started(6)
         try cluster.stop("worker1")
         try await cluster.run(5000)
@@ -62,7 +62,7 @@ import Testing
         #expect(try #require(drained.durationMs) > 1000)
     }
 
-    @Test func absurdMetricsStopNothing() async throws {
+    @Test func extremeMetricsDoNotBlockRepair() async throws {
         var cluster = try await started(6)
         cluster.syncAfter = 4000
         cluster.absurdProgress = true
@@ -74,7 +74,7 @@ import Testing
         try await cluster.run(until: isHealed)
     }
 
-    @Test func aMoveBetweenTwoHeartbeatsIsCountedAsAMeanOne() async throws {
+    @Test func aMoveBetweenTwoHeartbeatsIsCountedAtTheMeanPartitionSize() async throws {
         var cluster = try await started(6)
         cluster.syncAfter = 0
         cluster.keysPerNode = 8000
@@ -84,7 +84,7 @@ import Testing
         #expect(5000...9000 ~= keys)
     }
 
-    @Test func alarmsSayHowLongTheyLasted() async throws {
+    @Test func clearedAlarmsReportTheirDuration() async throws {
         var cluster = try await started(4)
         try cluster.stop("worker1", "worker2")
         try await cluster.run(10_000)
@@ -96,7 +96,7 @@ import Testing
         #expect(await cluster.controller.health().alarm == nil)
     }
 
-    @Test func aRestartedControllerTellsOfTheEndOfARepair() async throws {
+    @Test func aRestartedControllerReportsTheCompletionOfARepair() async throws {
         var cluster = try await started(6)
         cluster.syncAfter = 4000
         try cluster.stop("worker1")
@@ -112,7 +112,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func aDrainGoesOnAfterARestart() async throws {
+    @Test func aDrainContinuesAfterARestart() async throws {
         var cluster = try await started(6)
         cluster.syncAfter = 3000
         try await cluster.controller.drain("worker2")
@@ -122,7 +122,7 @@ import Testing
         #expect(try await cluster.last(.nodeDrained).partitions == 8)
     }
 
-    @Test func aNodeThatReturnsAfterARestartOfTheControllerEndsItsReplacement() async throws {
+    @Test func aNodeThatReturnsAfterAControllerRestartCancelsItsReplacement() async throws {
         var cluster = try await started(6)
         cluster.syncAfter = 1_000_000
         try cluster.stop("worker1")

@@ -5,7 +5,7 @@ import Testing
 
 /// A controller whose directory does not match the running nodes changes nothing, and reports the situation.
 @Suite struct RecoveryNeedTests {
-    @Test func anEmptyDirectoryBesideNodesWaitsForAPerson() async throws {
+    @Test func aControllerWithAnEmptyDirectoryAndExistingNodesWaitsForAnOperator() async throws {
         var cluster = try await started()
         let before = cluster.nodes
         try await cluster.restartController(from: FakeBackend())
@@ -21,7 +21,7 @@ import Testing
     }
 
     /// Otherwise the empty nodes would form a new cluster, which would be healthy but have no keys.
-    @Test func emptyNodesWaitBesideOneThatHasData() async throws {
+    @Test func emptyNodesCreateNoClusterWhileOneNodeHasData() async throws {
         var cluster = try await started()
         for index in 0..<3 { cluster.nodes[index].empty(incarnation: UInt64(90 + index)) }
         try await cluster.restartController(from: FakeBackend())
@@ -34,7 +34,7 @@ import Testing
         #expect(await cluster.kinds().contains(.alarmCleared))
     }
 
-    @Test func theDirectoryOfAnotherClusterIsNoReasonToRejectNodes() async throws {
+    @Test func aControllerWithAnotherClustersDirectoryRejectsNoNodes() async throws {
         var cluster = try await started()
         let other = try await started()
         await other.controller.flush()
@@ -44,7 +44,7 @@ import Testing
         #expect(cluster.nodes.allSatisfy { $0.verdicts.last == .welcome })
     }
 
-    @Test func anOldCopyRejectsNobodyThatItDoesNotKnow() async throws {
+    @Test func aControllerRestoredFromAnOldCopyDoesNotRejectUnknownNodes() async throws {
         var cluster = try await started()
         await cluster.controller.flush()
         let copy = cluster.backend.copy()
@@ -57,7 +57,7 @@ import Testing
         #expect(cluster.nodes.allSatisfy { $0.verdicts.last == .welcome })
     }
 
-    @Test func aMapFromElsewhereStopsTheController() async throws {
+    @Test func aConflictingMapStopsTheControllerFromPublishing() async throws {
         var cluster = try await started()
         try await cluster.run(1000)
         #expect(await !cluster.controller.health().needsRecovery)
@@ -71,7 +71,7 @@ import Testing
     }
 
     /// Last night's backups of all machines, with the controller's taken last.
-    @Test func nodesThatWerePutBackTogetherKeepWhatTheyHave() async throws {
+    @Test func nodesRestoredTogetherKeepTheirData() async throws {
         var cluster = try await started()
         for index in cluster.nodes.indices { cluster.nodes[index].durable = 5000 }
         try await cluster.run(5000)
@@ -89,7 +89,7 @@ import Testing
 
     /// Every response identifies its controller and the epoch of its map, which nodes use to decide whether to trust
     /// it.
-    @Test func responsesNameTheirController() async throws {
+    @Test func responsesIdentifyTheirController() async throws {
         var cluster = try await started()
         let first = try #require(try await cluster.beat(0))
         #expect(first.mapEpoch == (try await cluster.map().epoch))

@@ -12,7 +12,7 @@ import Testing
         return cluster
     }
 
-    @Test func aLostDirectoryIsLearnedFromTheNodes() async throws {
+    @Test func lostControllerStateIsRebuiltFromTheNodes() async throws {
         var cluster = try await modern()
         let (before, number) = (try await cluster.map(), await cluster.controller.cluster)
         try await cluster.restartController(from: FakeBackend())
@@ -42,7 +42,7 @@ import Testing
         #expect(cluster.nodes[3].id.rawValue > 100_000)
     }
 
-    @Test(arguments: [false, true]) func whatKvPolicySaidStillCounts(isDirectoryLost: Bool) async throws {
+    @Test(arguments: [false, true]) func aPolicySetWithKvPolicySurvivesRecovery(isDirectoryLost: Bool) async throws {
         var cluster = try await modern()
         try await cluster.controller.finishUpgrade()
         let policy = try ReplicationPolicy(replicas: 2, write: 2, read: 1)
@@ -64,7 +64,7 @@ import Testing
         #expect(try await cluster.map().partitions.allSatisfy { $0.members.count == 2 })
     }
 
-    @Test func aSilentNodeKeepsItsPlace() async throws {
+    @Test func anUnresponsiveNodeKeepsItsIDAfterRecovery() async throws {
         var cluster = try await modern()
         try cluster.stop("worker2")
         try await cluster.restartController(from: FakeBackend())
@@ -76,7 +76,7 @@ import Testing
         #expect(cluster.nodes[1].id == NodeID(2))
     }
 
-    @Test func lossNeedsAPersonsWord() async throws {
+    @Test func dataLossRequiresOperatorConfirmation() async throws {
         var cluster = try await modern()
         try cluster.stop("worker2", "worker3")
         try await cluster.restartController(from: FakeBackend())
@@ -118,7 +118,7 @@ import Testing
         #expect(cluster.nodes[1].id.rawValue > 100_000)
     }
 
-    @Test func aConfiguredNodeThatWasLeftBehindCanBeRemoved() async throws {
+    @Test func aConfiguredNodeDroppedByARecoveryCanBeRemoved() async throws {
         var cluster = try await modern()
         try await cluster.controller.setPolicy(ReplicationPolicy(replicas: 3, write: 3, read: 1))
         try await cluster.run { try await $0.controller.policy().partitionsLeft == 0 }
@@ -135,7 +135,7 @@ import Testing
         #expect(cluster.nodes[1].verdicts.last == .refused)
     }
 
-    @Test func oldProgramsAreNamed() async throws {
+    @Test func recoveryListsNodesThatRunAnOlderRelease() async throws {
         var cluster = try await modern()
         cluster.nodes[2].level = nil
         try await cluster.restartController(from: FakeBackend())
@@ -144,7 +144,7 @@ import Testing
         #expect(error?.message.contains("older release: worker3") == true)
     }
 
-    @Test func aHealthyClusterIsLeftAlone() async throws {
+    @Test func recoveryOfAHealthyClusterIsRejected() async throws {
         var cluster = try await modern()
         let map = try await cluster.map()
         let error = await #expect(throws: ControllerError.self) { _ = try await cluster.recover() }
@@ -154,7 +154,7 @@ import Testing
     }
 
     /// Last night's backups of all machines. The controller remembers a later state than any of them.
-    @Test func copiesGoOnUnderNewIncarnations() async throws {
+    @Test func restoredNodesContinueUnderNewIncarnations() async throws {
         var cluster = try await modern()
         for index in cluster.nodes.indices { cluster.nodes[index].durable = 5000 }
         try await cluster.run(5000)
@@ -178,7 +178,7 @@ import Testing
     }
 
     /// The controller dies after the nodes were notified, and restarts with its previous directory.
-    @Test func aRecoveryThatBrokeOffIsAskedFor() async throws {
+    @Test func anInterruptedRecoveryMustBeRepeated() async throws {
         var cluster = try await modern()
         for index in cluster.nodes.indices {
             (cluster.nodes[index].fence, cluster.nodes[index].isAsked) = (9_000_000, true)

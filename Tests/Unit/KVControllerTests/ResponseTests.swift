@@ -12,7 +12,7 @@ import Testing
         return try #require(try JSONSerialization.jsonObject(with: data) as? [String: Any])
     }
 
-    @Test func healthHasItsKeys() async throws {
+    @Test func healthHasTheExpectedFields() async throws {
         let health = try json(await started().controller.health())
         #expect(health["status"] as? String == "controller up")
         #expect(health["workers_count"] as? Int == 4)
@@ -27,7 +27,7 @@ import Testing
                 == ["total": 64, "ok": 64, "moving": 0, "under_replicated": 0, "leaderless": 0, "waiting": 0])
     }
 
-    @Test func theMapOfAKeyHasItsKeys() async throws {
+    @Test func theMapOfAKeyHasTheExpectedFields() async throws {
         let cluster = try await started()
         let response = try await cluster.controller.map(key: "mykey")
         #expect(response.slot == 14687)
@@ -55,7 +55,7 @@ import Testing
         #expect(Set(whole.keys) == ["cluster", "cluster_id", "epoch", "policy", "nodes", "partitions"])
     }
 
-    @Test func nodesComeWithTheirProblemsFirst() async throws {
+    @Test func nodesWithProblemsAreListedFirst() async throws {
         var cluster = try await started()
         try cluster.stop("worker3")
         try await cluster.run(4000)
@@ -71,7 +71,7 @@ import Testing
         #expect(await cluster.controller.reachableNodes().map(\.name) == ["worker1", "worker2", "worker4"])
     }
 
-    @Test func configuredNodesThatNeverCameAreWaitedFor() async throws {
+    @Test func configuredNodesThatNeverJoinedAreShownAsWaiting() async throws {
         var cluster = try FakeCluster(["worker1"], configured: four)
         try await cluster.run(1000)
         let states = await cluster.controller.nodes().nodes.map(\.state)
@@ -79,7 +79,7 @@ import Testing
         await #expect(throws: ControllerError.self) { try await cluster.controller.map() }
     }
 
-    @Test func eventsHaveATimeAndNoEmptyKeys() async throws {
+    @Test func eventsHaveATimestampAndNoEmptyFields() async throws {
         let cluster = try await started()
         let events = await cluster.controller.events(limit: 1).events
         let event = try json(try #require(events.first))

@@ -31,7 +31,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func aMoveGoesOnAfterARestart() async throws {
+    @Test func aMoveContinuesAfterARestart() async throws {
         var cluster = try await started()
         cluster.syncAfter = 5000
         try cluster.stop("worker4")
@@ -43,7 +43,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func numbersAreNotGivenTwice() async throws {
+    @Test func nodeIDsAreNeverAssignedTwice() async throws {
         var cluster = try await started()
         var hello = cluster.heartbeat(of: cluster.nodes[0], nil)
         (hello.incarnation, hello.node, hello.cluster) = (4711, NodeID(0), 0)
@@ -63,7 +63,7 @@ import Testing
         #expect(first.node < second.node)
     }
 
-    @Test func whatWasSeenLastBeforeARestartCountsAgainstARollback() async throws {
+    @Test func aRollbackIsDetectedFromThePositionSeenBeforeARestart() async throws {
         var cluster = try await started()
         try cluster.change("worker2") { $0.durable = 5000 }
         try await cluster.run(5000)
@@ -73,7 +73,7 @@ import Testing
         #expect(cluster.nodes[1].id == NodeID(5))
     }
 
-    @Test func anOldCopyOfTheDirectoryDoesNotSpeakForTheCluster() async throws {
+    @Test func aControllerWithAnOutdatedDirectoryRaisesAnAlarmAndMovesNothing() async throws {
         var cluster = try await started()
         await cluster.controller.flush()
         let copy = cluster.backend.copy()
@@ -89,7 +89,7 @@ import Testing
     }
 
     @Test(arguments: [0, 1, 2])
-    func aTornBatchLeavesTheMapBefore(applied: Int) async throws {
+    func aTornBatchKeepsThePreviousMap(applied: Int) async throws {
         var cluster = try await started()
         await cluster.controller.flush()
         let map = try await cluster.map()
@@ -143,7 +143,7 @@ import Testing
         #expect(page == Array(before[501...510]))
     }
 
-    @Test func readersAskForWhatIsNewer() async throws {
+    @Test func readersCanRequestOnlyNewerEvents() async throws {
         var cluster = try await started()
         let seen = try #require(await cluster.controller.events(limit: 1).events.last)
         #expect(await cluster.controller.events(after: seen.id).events.isEmpty)

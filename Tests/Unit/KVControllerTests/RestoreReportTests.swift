@@ -11,7 +11,8 @@ import Testing
     private mutating func record(_ action: String, _ outcome: String, _ target: String, token: String = "admin") {
         count += 1
         var audit = ClusterEvent.Audit(
-            id: "\(count)", time: ControllerClock.text(ofWall: Self.wall + count), action: "snapshot.\(action)",
+            id: "\(count)", time: ControllerClock.iso8601Text(ofWallMilliseconds: Self.wall + count),
+            action: "snapshot.\(action)",
             client: "", outcome: outcome)
         (audit.target, audit.token) = (target.isEmpty ? nil : target, token)
         _ = log.append(.audit, .info, "", node: nil, audit: audit, wall: Self.wall)

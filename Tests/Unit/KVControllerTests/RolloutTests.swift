@@ -21,7 +21,7 @@ import Testing
         try cluster.run(cluster.fake.settings.failAfterMilliseconds + 1_000)
     }
 
-    @Test func everyNodeOfAHealthyClusterPasses() throws {
+    @Test func everyNodeOfAHealthyClusterPassesTheRolloutCheck() throws {
         for index in four.indices { #expect(try obstacle(index) == nil) }
         #expect(try cluster.core.heartbeat(cluster.heartbeat(0)).rollout == nil)
     }
@@ -75,7 +75,7 @@ import Testing
         return try #require(cluster.core.heartbeat(heartbeat).rollout).obstacle
     }
 
-    @Test(arguments: 0..<4) mutating func inAnyOrderEveryNodeWaitsForAMissingOrWipedOne(missing: Int) throws {
+    @Test(arguments: 0..<4) mutating func inAnUnorderedRolloutEveryNodeWaitsForAMissingOrWipedOne(missing: Int) throws {
         let others = four.indices.filter { $0 != missing }
         for index in four.indices { #expect(try obstacleInAnyOrder(index) == nil) }
         try lose(missing)
@@ -90,7 +90,7 @@ import Testing
         for index in four.indices { #expect(try obstacleInAnyOrder(index) == nil) }
     }
 
-    @Test(arguments: 1..<4) mutating func inAnyOrderTheFirstNodeAfterAFullStopDoesNotWait(first: Int) throws {
+    @Test(arguments: 1..<4) mutating func inAnUnorderedRolloutTheFirstNodeAfterAFullStopDoesNotWait(first: Int) throws {
         for index in four.indices { cluster.fake.nodes[index].adjust = { $0.rollout = Rollout(next: Rollout.anyNode) } }
         try lose(0)
         for index in 1..<4 { #expect(try obstacleInAnyOrder(index) == nil) }
@@ -99,7 +99,7 @@ import Testing
         for index in 1..<4 where index != first { #expect(try obstacleInAnyOrder(index) != nil) }
     }
 
-    @Test func aNodeThatIsBeingRemovedIsToldWithoutAsking() throws {
+    @Test func aNodeBeingRemovedIsNotifiedWithoutRequestingARolloutCheck() throws {
         try cluster.core.remove("worker4")
         #expect(try cluster.core.heartbeat(cluster.heartbeat(3)).rollout?.obstacle == "this node is being removed")
     }

@@ -11,8 +11,8 @@ import Testing
             let audit = ClusterEvent.Audit(id: "\(number)", time: "", action: action, client: "", outcome: "ok")
             _ = log.append(.audit, .info, "", node: nil, audit: audit, wall: 0)
             guard number % 50 == 49 else { continue }
-            for segment in log.dirty { stored[segment] = log.events(inSegment: segment) }
-            log.markStored(log.dirty)
+            for segment in log.dirtySegments { stored[segment] = log.events(inSegment: segment) }
+            log.markStored(log.dirtySegments)
         }
         #expect(log.events.map(\.id) == Array(1...1_000) + Array(2_801...3_000))
         #expect(EventLog(stored: stored.values.flatMap { $0 }).events == log.events)

@@ -39,7 +39,9 @@ import Testing
         #expect(try cluster.core.heartbeat(old).verdict != .welcome)
     }
 
-    @Test(arguments: ["stop", "remove", "undrain"]) mutating func aDeferredRemovalWaits(for action: String) throws {
+    @Test(arguments: ["stop", "remove", "undrain"]) mutating func aDeferredRemovalWaitsForAStopARemovalOrAnUndrain(
+        for action: String
+    ) throws {
         let id = cluster.fake.nodes[1].id
         try cluster.core.remove("worker2", afterStop: true)
         try cluster.run(30_000)
@@ -113,8 +115,8 @@ import Testing
         func differs(_ change: (inout ControllerSettings) -> Void) throws -> Bool {
             var (settings, heartbeat) = (cluster.fake.settings, cluster.heartbeat(0))
             change(&settings)
-            (heartbeat.settingsChecksum, heartbeat.settings) = (settings.checksum, try settings.sharedText())
-            return SharedSettings(cluster.fake.settings).differ(from: heartbeat, cluster.core.view)
+            (heartbeat.settingsChecksum, heartbeat.settings) = (settings.checksum, try settings.sharedSettingsJSON())
+            return SharedSettings(cluster.fake.settings).differs(from: heartbeat, cluster.core.view)
         }
         #expect(try !differs { $0.nodes.removeLast() })
         #expect(try differs { $0.nodes.append("worker5") })
@@ -123,14 +125,16 @@ import Testing
         #expect(try !differs { $0.nodes.append("worker5") })
     }
 
-    @Test(arguments: [false, true]) func aChecksumAloneDiffersOnlyIfNoTextWillFollow(hasControlPort: Bool) {
+    @Test(arguments: [false, true]) func aChecksumMismatchIsADifferenceOnlyIfNoSettingsTextWillFollow(
+        hasControlPort: Bool
+    ) {
         var heartbeat = cluster.heartbeat(0)
         (heartbeat.settingsChecksum, heartbeat.settings) = (~cluster.fake.settings.checksum, nil)
         heartbeat.controlAddress = hasControlPort ? "worker1:8000" : nil
-        #expect(SharedSettings(cluster.fake.settings).differ(from: heartbeat, cluster.core.view) == !hasControlPort)
+        #expect(SharedSettings(cluster.fake.settings).differs(from: heartbeat, cluster.core.view) == !hasControlPort)
     }
 
-    @Test(arguments: [false, true]) func consentOverridesOnlyTheSetting(isClusterRunning: Bool) {
+    @Test(arguments: [false, true]) func operatorConsentOverridesOnlyTheBootstrapSetting(isClusterRunning: Bool) {
         var settings = cluster.fake.settings
         settings.allowsBootstrap = false
         var founding = Founding(settings, isFounder: true)
@@ -140,15 +144,15 @@ import Testing
             founding.recordHeartbeat(heartbeat, now: 0)
         }
         for index in 0..<3 { recordHeartbeat(index) }
-        #expect(founding.awaited == ["worker4"] && !founding.isPossible)
+        #expect(founding.awaitedNodes == ["worker4"] && !founding.mayCreateCluster)
         let forbidden = founding
         #expect(founding.allow(now: 0).obstacle.contains("Start worker4"))
-        #expect(founding.awaited == ["worker4"])
-        #expect(!founding.isDue(now: 60_000))
+        #expect(founding.awaitedNodes == ["worker4"])
+        #expect(!founding.isReadyToCreate(now: 60_000))
         recordHeartbeat(3, mapEpoch: isClusterRunning ? 1 : 0)
-        #expect(founding.isDue(now: 60_000) == !isClusterRunning)
+        #expect(founding.isReadyToCreate(now: 60_000) == !isClusterRunning)
         founding = forbidden
         recordHeartbeat(3)
-        #expect(!founding.isDue(now: 60_000), "without consent")
+        #expect(!founding.isReadyToCreate(now: 60_000), "without consent")
     }
 }

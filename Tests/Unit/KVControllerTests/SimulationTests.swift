@@ -30,7 +30,7 @@ import Testing
     }
 
     @Test(arguments: 1...(TestRun.isShort ? 2 : 12))
-    func everyMapFollowsFromTheOneBeforeAndAllHealsInTheEnd(seed: Int) async throws {
+    func everyMapIsAValidSuccessorAndTheClusterEventuallyHeals(seed: Int) async throws {
         var random = Random(state: UInt64(seed))
         let count = 4 + random.next(below: 4)
         var cluster = try FakeCluster((1...count).map { "worker\($0)" }, partitions: 32)

@@ -14,7 +14,7 @@ import Testing
         return Dispensability.objection(toWiping: name, core.view, health: health, rejections: Rejections())
     }
 
-    @Test func theControllerMustBeAbleToRebuildTheNode() throws {
+    @Test func aWipeRequiresThatTheControllerCanRebuildTheNode() throws {
         #expect(try objection { _ in } == nil)
         #expect(try objection { $0.verdict = .degraded } == nil)
         #expect(try objection { $0.verdict = .starting } == "the cluster's status is starting")

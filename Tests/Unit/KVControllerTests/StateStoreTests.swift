@@ -18,27 +18,27 @@ import Testing
         let store = try open()
         backend.fail(with: StorageError(.poisoned, "broken"))
         #expect(throws: ControllerError.self) { try store.commit { state, _ in state.nextNode = 5 } }
-        #expect(store.state.nextNode == 1 && store.failure != nil)
+        #expect(store.state.nextNode == 1 && store.saveFailure != nil)
         backend.fail(with: nil)
         try store.commit { state, _ in state.nextNode = 6 }
         #expect(try open().state.nextNode == 6)
-        #expect(store.failure == nil)
+        #expect(store.saveFailure == nil)
     }
 
     @Test func aDeferredChangeIsSavedWhenDue() throws {
         let store = try open()
-        store.commitLater { $0.name = "later" }
+        store.updateAndSaveLater { $0.name = "later" }
         store.saveIfDue(now: clock.now + 2999)
         #expect(try open().state.name == "demo")
         store.saveIfDue(now: clock.now + 3000)
         #expect(try open().state.name == "later")
     }
 
-    @Test func onlyAReplacementIsSavedWhileCommitsAreRejected() throws {
+    @Test func onlyAFullStateReplacementIsSavedWhileCommitsAreRejected() throws {
         let store = try open()
         store.rejectCommits { ControllerError(.unavailable, "outdated") }
         #expect(throws: ControllerError.self) { try store.commit { _, _ in } }
-        store.commitLater { $0.name = "later" }
+        store.updateAndSaveLater { $0.name = "later" }
         store.flush()
         #expect(try open().state.name == "demo")
         var map = try CoreCluster().core.view.currentMap()

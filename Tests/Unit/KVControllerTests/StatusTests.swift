@@ -17,7 +17,7 @@ import Testing
         }
     }
 
-    @Test func `a replica that lags is a fault after a moment, and again after a restart of the controller`()
+    @Test func `a lagging replica degrades health after a short delay, even across a controller restart`()
         async throws
     {
         var cluster = try await started(3)
@@ -38,7 +38,7 @@ import Testing
         #expect(await cluster.controller.health().verdict == .ok)
     }
 
-    @Test func `a rebuild is degraded until the replica is complete`() async throws {
+    @Test func `the cluster is degraded until a rebuilt replica is complete`() async throws {
         var cluster = try await started(3)
         try cluster.change("worker2") {
             $0.adjust = { $0.corruption = CorruptionReport(quarantined: [PartitionID(5)]) }
@@ -63,7 +63,7 @@ import Testing
         #expect(health.redundancy == RedundancyDocument(copies: 2, nodeFailures: 0, zoneFailures: nil))
     }
 
-    @Test func `a degraded verdict does not let a new controller allow a wipe`() async throws {
+    @Test func `a newly started controller allows no wipe, even if its health status is degraded`() async throws {
         var cluster = try await started(5, partitions: 1)
         try cluster.change("worker4") { $0.adjust = { $0.isStopping = true } }
         try cluster.stop("worker5")
@@ -73,12 +73,12 @@ import Testing
         #expect(await cluster.controller.obstacle(toWiping: "worker1") == "the controller has just started")
     }
 
-    @Test func `only the first request for a hand-over is new`() throws {
+    @Test func `only the first request for a handover is reported as new`() throws {
         let core = try CoreCluster().core
-        #expect(try [core.handOver("worker1"), core.handOver("worker1")] == [true, false])
+        #expect(try [core.transferLeadership("worker1"), core.transferLeadership("worker1")] == [true, false])
     }
 
-    @Test func `a zone that holds a quorum is a note`() async throws {
+    @Test func `a zone that holds a quorum produces a status note`() async throws {
         var cluster = try await started(3)
         for (index, zone) in ["a", "b", "b"].enumerated() { cluster.nodes[index].zone = zone }
         try await cluster.run(1_000)
@@ -90,7 +90,7 @@ import Testing
             health.remarks.count == 1 && health.remarks[0].hasPrefix("A failure of zone b would stop 16 partitions"))
     }
 
-    @Test func `a restore is noted until it is complete, across controllers, for a week`() async throws {
+    @Test func `an unfinished restore stays in the status for a week, across controller restarts`() async throws {
         var cluster = try await started(3)
         func isNoted(after action: String?, _ outcome: String = "") async -> Bool {
             cluster.clock.advance(1)
@@ -126,7 +126,7 @@ import Testing
         #expect(policy.unapplied?.hasSuffix("kv policy --replicas 5 --write-quorum 4 --read-quorum 2") == true)
     }
 
-    @Test func `a plan predicts the change and makes none`() async throws {
+    @Test func `a plan predicts a policy change without applying it`() async throws {
         var cluster = try await started(5)
         for (replicas, added, removed, failures) in [(5, 32, 0, 2), (1, 0, 64, 0)] {
             let policy = try ReplicationPolicy(replicas: replicas, write: replicas / 2 + 1, read: replicas / 2 + 1)

@@ -15,12 +15,12 @@ import Testing
             var node = MovePlanner.Node(
                 id: NodeID(UInt32(index + 1)), zone: zones.isEmpty ? "" : zones[index],
                 condition: state == "l" ? .lost : state == "d" ? .down : .up, isDraining: state == "e")
-            node.excludesSiblings = isolates
+            node.isZoneIsolated = isolates
             return node
         }
         let leader = Heartbeat.Leading(
             partition: .system, ballot: Ballot(counter: 1, node: NodeID(1)), epoch: 1, synced: synced, lagging: [])
-        return SystemPlanner(nodes: nodes).step(
+        return SystemPlanner(nodes: nodes).nextMembership(
             from: Membership(initial: members.map { NodeID($0) }), leader: leader, isHalted: false)
     }
 
@@ -47,7 +47,7 @@ import Testing
         #expect(next(states, from: current, synced: false) == nil)
     }
 
-    @Test func spreadsOverNestedZonesAndThenRests() {
+    @Test func spreadsOverNestedZonesAndThenStaysStable() {
         let zones = ["a/1", "a/2", "b/1", "c/1"]
         #expect(next("uuuu", from: [1, 2, 3], zones: zones)?.members.map(\.rawValue) == [1, 3, 4])
         #expect(next("uuuu", from: [1, 3, 4], zones: zones) == nil)

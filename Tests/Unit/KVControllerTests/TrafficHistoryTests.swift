@@ -19,7 +19,7 @@ import Testing
         history.samples(scale: scale, now: now).last?[series.rawValue]
     }
 
-    @Test func `rates are per second, and durations those of the slowest hundredth`() {
+    @Test func `rates are per second, and latencies are p99`() {
         var history = TrafficHistory()
         history.add(traffic(), boot: 1, now: 5_000)
         history.add(traffic(reads: 500, writes: 980, slowWrites: 20), boot: 1, now: 10_000)
@@ -32,7 +32,7 @@ import Testing
         #expect(last(history, .writes, scale: 2, now: 10_000) == 200)
     }
 
-    @Test func `a lost heartbeat loses nothing`() {
+    @Test func `a lost heartbeat leaves no gap in the history`() {
         var history = TrafficHistory()
         history.add(traffic(), boot: 1, now: 5_000)
         history.add(traffic(writes: 3_000), boot: 1, now: 20_000)
@@ -42,7 +42,7 @@ import Testing
         #expect(samples.dropLast(3).allSatisfy { $0.isNaN })
     }
 
-    @Test func `another process of the node begins anew`() {
+    @Test func `a node restart resets the baseline for rates`() {
         var history = TrafficHistory()
         history.add(traffic(writes: 1_000), boot: 1, now: 5_000)
         history.add(traffic(writes: 10), boot: 2, now: 10_000)
@@ -51,7 +51,7 @@ import Testing
         #expect(last(history, .writes, now: 15_000)?.isNaN == true, "totals never fall")
     }
 
-    @Test func `silence is a gap, and what is older than the range is gone`() {
+    @Test func `missing reports leave a gap, and samples older than the range are dropped`() {
         var history = TrafficHistory()
         history.add(traffic(), boot: 1, now: 5_000)
         history.add(traffic(writes: 5), boot: 1, now: 10_000)
@@ -67,7 +67,7 @@ import Testing
         #expect(history.samples(scale: 1, now: later).contains { $0[0] == 1 })
     }
 
-    @Test func `a minute is the mean of its rates and the longest of its durations`() {
+    @Test func `a one-minute sample has the mean rate and the maximum latency`() {
         var history = TrafficHistory()
         var writes: UInt64 = 0
         for step in 0...11 {
@@ -93,7 +93,7 @@ import Testing
         #expect(rates?.first == (delay == 500 ? 200 : 180))
     }
 
-    @Test func `the controller adds its nodes up`() async throws {
+    @Test func `the controller aggregates the traffic of its nodes`() async throws {
         var cluster = try FakeCluster(["worker1", "worker2", "worker3"])
         let clock = cluster.clock
         // Nodes serve nothing before they join with their first heartbeat.

@@ -13,13 +13,13 @@ import Testing
         return cluster
     }
 
-    @Test func theLevelRisesOnlyWhenEverybodyKnowsIt() async throws {
+    @Test func theLevelRisesOnlyWhenEveryNodeSupportsIt() async throws {
         var cluster = try await old()
         #expect(try await cluster.map().level == ClusterLevel.oldest)
         #expect(try await cluster.map().partitions.allSatisfy { !$0.isSized })
         try cluster.change("worker1") { $0.level = ClusterLevel.newest }
         try await cluster.run(1000)
-        #expect(await cluster.controller.upgrade().waitingFor == ["worker2", "worker3"])
+        #expect(await cluster.controller.upgradeStatus().waitingFor == ["worker2", "worker3"])
         #expect(await cluster.controller.health().verdict == .ok)
         #expect(await cluster.controller.health().remarks.contains { $0.contains("worker2, worker3") })
         let early = await #expect(throws: ControllerError.self) { try await cluster.controller.finishUpgrade() }
@@ -33,7 +33,7 @@ import Testing
         let after = try await cluster.map()
         #expect(after.level == ClusterLevel.newest)
         #expect(after.partitions == before.partitions.map { $0.sized(by: .standard) })
-        #expect(await cluster.controller.upgrade().finished)
+        #expect(await cluster.controller.upgradeStatus().finished)
         try await cluster.controller.finishUpgrade()
         #expect(try await cluster.map() == after, "repeating it is harmless")
 
@@ -44,7 +44,7 @@ import Testing
         #expect(reply?.reason.contains("older release") == true)
     }
 
-    @Test func copiesFollowOnceAnUpgradeIsFinished() async throws {
+    @Test func replicasAreAddedOnceAnUpgradeIsFinished() async throws {
         // A cluster that began with one node under the old release kept one replica.
         var cluster = try await old(policy: ReplicationPolicy(replicas: 1, write: 1, read: 1))
         cluster.settings.policy = .standard
@@ -58,7 +58,7 @@ import Testing
         #expect(try await cluster.map().partitions.allSatisfy { $0.members.count == 3 })
     }
 
-    @Test func aNodeThatIsAboutToBeStoppedLeadsNothing() async throws {
+    @Test func aNodeThatIsAboutToBeStoppedLeadsNoPartitions() async throws {
         var cluster = try await old()
         try await cluster.controller.handOver("worker1")
         try await cluster.run(1000)
@@ -73,7 +73,7 @@ import Testing
         cluster.checkHistory()
     }
 
-    @Test func whoHoldsTheOnlyCopyCannotHandOver() async throws {
+    @Test func aNodeWithTheOnlyReplicaCannotTransferLeadership() async throws {
         let cluster = try await old(policy: ReplicationPolicy(replicas: 1, write: 1, read: 1))
         let error = await #expect(throws: ControllerError.self) { try await cluster.controller.handOver("worker1") }
         #expect(error?.code == .conflict)

@@ -25,7 +25,7 @@ import Testing
         ([health.verdict.rawValue] + health.reasons).joined(separator: "; ")
     }
 
-    @Test func aNodeThatIsDrainedAndUndrainedDegradesNothing() async throws {
+    @Test func drainingAndUndrainingANodeKeepsTheClusterHealthy() async throws {
         var cluster = try await started()
         try await cluster.controller.drain("worker2")
         #expect(try await verdicts(&cluster, milliseconds: 30_000) == ["ok"])
@@ -66,7 +66,7 @@ import Testing
     }
 
     /// The partition's elections succeed, but it serves nothing in between.
-    @Test func aPartitionThatIsLedForMomentsOnlyIsAFault() async throws {
+    @Test func aPartitionWithOnlyBriefLeadershipsIsAFault() async throws {
         var cluster = try await started()
         var seen: Set<String> = []
         for round in 0..<20 {
@@ -82,7 +82,7 @@ import Testing
     }
 
     /// Two of three nodes are gone, but still count as up. Keys cannot be served, whatever was planned.
-    @Test func membersThatCannotElectAreAFaultBeforeTheyAreDown() async throws {
+    @Test func membersThatCannotElectALeaderAreAFaultBeforeTheyAreMarkedDown() async throws {
         var cluster = try await started(3)
         let others = cluster.nodes.prefix(2).map(\.id)
         // Their last heartbeats report that they no longer lead any partition.
@@ -104,7 +104,7 @@ import Testing
         #expect(await cluster.controller.health().verdict == .failed)
     }
 
-    @Test func aLinkThatStaysMissingIsAFault() async throws {
+    @Test func aLinkThatStaysDownIsAFault() async throws {
         var cluster = try await started()
         let other = cluster.nodes[1].id
         try cluster.change("worker3") { $0.adjust = { $0.unreachable = [other] } }
@@ -115,7 +115,7 @@ import Testing
         #expect(reasons.count == 1 && reasons.first?.contains("worker3 cannot connect to worker2 at") == true)
     }
 
-    @Test func aControllerThatHasJustBegunSaysSo() async throws {
+    @Test func aNewlyStartedControllerReportsStarting() async throws {
         var cluster = try await started()
         try await cluster.restartController()
         #expect(await cluster.controller.health().verdict == .starting)
@@ -136,7 +136,7 @@ import Testing
         #expect(await cluster.controller.health().verdict == .degraded)
     }
 
-    @Test func aCertificateThatEndsSoonIsANoteAndNoFault() async throws {
+    @Test func aCertificateThatExpiresSoonIsANoteNotAFault() async throws {
         var cluster = try await started()
         let now = cluster.clock.clock.wall() / 1_000
         try cluster.change("worker1") { $0.adjust = { $0.certificateEnd = UInt64(now + 20 * 86_400) } }

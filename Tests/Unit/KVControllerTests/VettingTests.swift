@@ -40,7 +40,7 @@ import Testing
         return name
     }
 
-    @Test(arguments: Kind.allCases) func `an impostor pauses nothing`(kind: Kind) throws {
+    @Test(arguments: Kind.allCases) func `an impostor node does not pause the controller`(kind: Kind) throws {
         var cluster = try CoreCluster()
         let name = try addImpostor(kind, to: &cluster)
         let before = cluster.core.clusterMap
@@ -54,7 +54,8 @@ import Testing
         _ = try cluster.core.invite("other", seconds: 5)
     }
 
-    @Test(arguments: [Kind.withdrawn, .expired, .removed]) func `a barred name is excluded without asking`(kind: Kind)
+    @Test(arguments: [Kind.withdrawn, .expired, .removed])
+    func `recovery automatically excludes a withdrawn, expired or removed name`(kind: Kind)
         throws
     {
         var cluster = try CoreCluster()
@@ -66,7 +67,9 @@ import Testing
         try expectOutside(name, of: cluster)
     }
 
-    @Test(arguments: Kind.allCases) func `with a lost state, the operator must decide`(kind: Kind) throws {
+    @Test(arguments: Kind.allCases) func `if the state is lost, the operator must decide about an unverified node`(
+        kind: Kind
+    ) throws {
         var cluster = try CoreCluster()
         let name = try addImpostor(kind, to: &cluster)
         cluster.fake.settings.nodes.removeAll { $0 == name }
@@ -85,7 +88,7 @@ import Testing
         try expectOutside(name, of: cluster)
     }
 
-    @Test func `the members' maps drop a removed node that is still configured`() throws {
+    @Test func `recovery uses the members' maps to distrust a removed node that is still configured`() throws {
         var cluster = try CoreCluster()
         let name = try addImpostor(.removed, to: &cluster)
         try cluster.loseController()
@@ -104,7 +107,8 @@ import Testing
         for (index, name) in ["extra1", "extra2"].enumerated() {
             let id = UInt64(try cluster.core.invite(name, seconds: 60).invitation!)!
             var node = FakeCluster.process(name, 4 + index)
-            node.adjust = { [cluster = cluster.core.cluster] in $0.ticket = JoinTicket(cluster: cluster, invitation: id)
+            node.adjust = { [cluster = cluster.core.clusterID] in
+                $0.ticket = JoinTicket(cluster: cluster, invitation: id)
             }
             cluster.fake.nodes.append(node)
         }
@@ -137,7 +141,7 @@ import Testing
         #expect(plan.incomplete.contains(0) && plan.nodes.first { $0.name == name }?.state == .unverified)
     }
 
-    @Test func `an included node cannot bring a number near its limit`() throws {
+    @Test func `recovery rejects an included node whose ballot is near the counter limit`() throws {
         var cluster = try CoreCluster()
         let name = try addImpostor(.forgotten, to: &cluster)
         let forge = cluster.fake.nodes[4].adjust

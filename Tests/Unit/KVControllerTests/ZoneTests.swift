@@ -14,7 +14,7 @@ import Testing
         return cluster
     }
 
-    @Test func oneMachineDoesNotCreateTheCluster() async throws {
+    @Test func nodesOnASingleMachineDoNotCreateTheCluster() async throws {
         var cluster = try await cluster("aaabc") { $0.isolatesZones = true }
         try cluster.stop("worker4", "worker5")
         try await cluster.run(12_000)
@@ -46,17 +46,17 @@ import Testing
         #expect(try await cluster.map().partitions.allSatisfy { $0.members.count == 3 })
     }
 
-    @Test func noClusterIsCreatedIfThatIsForbidden() async throws {
+    @Test func noClusterIsCreatedIfBootstrapIsDisabled() async throws {
         var cluster = try await cluster("abc") { $0.allowsBootstrap = false }
         try await cluster.run(12_000)
         #expect(await cluster.controller.clusterMap == nil)
         #expect(await cluster.controller.health().reasons.contains { $0.contains("allow_bootstrap") })
     }
 
-    @Test func theSettingChangesTheSharedSettingsOnlyWhileItIsOn() throws {
+    @Test func zoneIsolationChangesTheSharedSettingsOnlyWhileEnabled() throws {
         var settings = ControllerSettings(cluster: "demo", nodes: four)
         let off: UInt32 = settings.checksum
-        #expect(try !settings.sharedText().contains("Zones"))
+        #expect(try !settings.sharedSettingsJSON().contains("Zones"))
         settings.isolatesZones = true
         #expect(settings.checksum != off)
         #expect(SharedSettings(settings).applied(to: ControllerSettings(cluster: "demo", nodes: [])).isolatesZones)

@@ -36,14 +36,14 @@ import Testing
     }
 
     private func isWrong(_ response: LoadResponse) -> Bool {
-        if case .wrong = response.outcome { true } else { false }
+        if case .wrongContent = response.outcome { true } else { false }
     }
 
     private func http(_ status: String, _ body: String, _ fields: String = "") -> String {
         "HTTP/1.1 \(status)\r\nserver: x\r\n\(fields)Content-Length: \(body.utf8.count)\r\n\r\n\(body)"
     }
 
-    @Test func `requests of this store`() {
+    @Test func `kv requests are encoded`() {
         let dialect = KVDialect(plan, endpoint: endpoint)
         #expect(request(dialect, .read) == "GET /kv/bench/000000000042 HTTP/1.1\r\nHost: 127.0.0.1:8001\r\n\r\n")
         let put = request(dialect, .update)
@@ -56,19 +56,19 @@ import Testing
         #expect(String(buffer: buffer).contains("\r\nIf-Match: \"7\"\r\n"))
     }
 
-    @Test func `answers of this store`() throws {
+    @Test func `kv responses are parsed`() throws {
         let dialect = KVDialect(plan, endpoint: endpoint)
-        let read = LoadRequestContext(operation: .read, isChecked: true)
-        #expect(try parseResponse(dialect, http("200 OK", #"{"key":"k","value":"12345"}"#), read).outcome == .done)
+        let read = LoadRequestContext(operation: .read, checksContent: true)
+        #expect(try parseResponse(dialect, http("200 OK", #"{"key":"k","value":"12345"}"#), read).outcome == .succeeded)
         #expect(try parseResponse(dialect, http("404 Not Found", "{}"), read).outcome == .missing)
         #expect(try parseResponse(dialect, http("503 X", "{}"), read).outcome == .failed("status 503"))
-        guard case .wrong = try parseResponse(dialect, http("200 OK", "{}"), read).outcome else {
+        guard case .wrongContent = try parseResponse(dialect, http("200 OK", "{}"), read).outcome else {
             Issue.record("a record without a value was taken for one")
             return
         }
         guard
-            case .wrong = try parseResponse(
-                dialect, http("200 OK", #"{"key":"k"}"#), LoadRequestContext(operation: .update, isChecked: true)
+            case .wrongContent = try parseResponse(
+                dialect, http("200 OK", #"{"key":"k"}"#), LoadRequestContext(operation: .update, checksContent: true)
             ).outcome
         else {
             Issue.record("a write without acknowledgements was taken for one")
@@ -81,66 +81,68 @@ import Testing
             let question = LoadRequestContext(operation: operation)
             #expect(try parseResponse(dialect, http("404 Not Found", "{}"), question).outcome == .failed("status 404"))
         }
-        let scan = LoadRequestContext(operation: .scan, isChecked: true)
+        let scan = LoadRequestContext(operation: .scan, checksContent: true)
         let rest = #""prefixes":[],"next_cursor":null,"incomplete""#
         #expect(
-            try parseResponse(dialect, http("200 OK", #"{"keys":[{"key":"k"}],\#(rest):[]}"#), scan).outcome == .done)
+            try parseResponse(dialect, http("200 OK", #"{"keys":[{"key":"k"}],\#(rest):[]}"#), scan).outcome
+                == .succeeded)
         for body in [#"{"keys":[],\#(rest):[]}"#, #"{"keys":[{"key":"k"}],\#(rest):[3]}"#, "{}"] {
             #expect(try isWrong(parseResponse(dialect, http("200 OK", body), scan)), "\(body)")
         }
         let modify = LoadRequestContext(operation: .modify)
         let found = try parseResponse(dialect, http("200 OK", #"{"value":"12345"}"#, "ETag: \"3-9\"\r\n"), modify)
-        #expect(found == LoadResponse(outcome: .done, version: Array("\"3-9\"".utf8)))
+        #expect(found == LoadResponse(outcome: .succeeded, version: Array("\"3-9\"".utf8)))
         let conditional = LoadRequestContext(operation: .modify, isConditional: true)
         #expect(try parseResponse(dialect, http("412 X", "{}"), conditional).outcome == .conflict)
     }
 
-    @Test func `requests and answers of etcd`() throws {
+    @Test func `etcd requests are encoded and responses are parsed`() throws {
         let dialect = EtcdDialect(plan, endpoint: endpoint)
         let name = "YmVuY2gvMDAwMDAwMDAwMDQy"
         #expect(request(dialect, .read).hasSuffix("\r\nContent-Length: 34\r\n\r\n{\"key\":\"\(name)\"}"))
         #expect(request(dialect, .update).contains("\"key\":\"\(name)\",\"value\":\""))
-        let read = LoadRequestContext(operation: .read, isChecked: true)
+        let read = LoadRequestContext(operation: .read, checksContent: true)
         #expect(
             try parseResponse(dialect, http("200 OK", #"{"header":{},"kvs":[{"value":"MTIzNDU="}]}"#), read).outcome
-                == .done)
+                == .succeeded)
         #expect(try parseResponse(dialect, http("200 OK", #"{"header":{}}"#), read).outcome == .missing)
-        let modify = LoadRequestContext(operation: .modify, isChecked: true)
+        let modify = LoadRequestContext(operation: .modify, checksContent: true)
         for value in ["MTIzNA==", "MTIzNDU2Nzg=", ""] {
             let body = #"{"header":{"revision":"1"},"kvs":[{"key":"a","mod_revision":"3","value":"\#(value)"}]}"#
             for question in [read, modify] {
                 #expect(try isWrong(parseResponse(dialect, http("200 OK", body), question)), "\(value)")
             }
         }
-        let scan = LoadRequestContext(operation: .scan, isChecked: true)
+        let scan = LoadRequestContext(operation: .scan, checksContent: true)
         #expect(
-            try parseResponse(dialect, http("200 OK", #"{"header":{},"kvs":[{"key":"a"}]}"#), scan).outcome == .done)
+            try parseResponse(dialect, http("200 OK", #"{"header":{},"kvs":[{"key":"a"}]}"#), scan).outcome
+                == .succeeded)
         #expect(try isWrong(parseResponse(dialect, http("200 OK", #"{"header":{}}"#), scan)))
-        let swap = LoadRequestContext(operation: .modify, isConditional: true, isChecked: true)
+        let swap = LoadRequestContext(operation: .modify, isConditional: true, checksContent: true)
         #expect(try isWrong(parseResponse(dialect, http("200 OK", "{}"), swap)))
         let chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
         let pieces = "9\r\n{\"kvs\":[{\r\n1C;x=y\r\n\"mod_revision\":\"17\",\"v\":1}]}\r\n0\r\n\r\n"
         let found = try parseResponse(dialect, chunked + pieces, LoadRequestContext(operation: .modify))
-        #expect(found == LoadResponse(outcome: .done, version: Array("17".utf8)))
+        #expect(found == LoadResponse(outcome: .succeeded, version: Array("17".utf8)))
         let conditional = LoadRequestContext(operation: .modify, isConditional: true)
-        #expect(try parseResponse(dialect, http("200 OK", #"{"succeeded":true}"#), conditional).outcome == .done)
+        #expect(try parseResponse(dialect, http("200 OK", #"{"succeeded":true}"#), conditional).outcome == .succeeded)
         #expect(try parseResponse(dialect, http("200 OK", #"{"header":{}}"#), conditional).outcome == .conflict)
     }
 
-    @Test func `requests and answers of Redis`() throws {
+    @Test func `Redis requests are encoded and responses are parsed`() throws {
         let dialect = RedisDialect(plan)
         #expect(request(dialect, .read) == "*2\r\n$3\r\nGET\r\n$18\r\nbench/000000000042\r\n")
         #expect(request(dialect, .update).hasPrefix("*3\r\n$3\r\nSET\r\n$18\r\nbench/000000000042\r\n$5\r\n"))
-        let read = LoadRequestContext(operation: .read, isChecked: true)
-        #expect(try parseResponse(dialect, "$5\r\n12345\r\n", read).outcome == .done)
+        let read = LoadRequestContext(operation: .read, checksContent: true)
+        #expect(try parseResponse(dialect, "$5\r\n12345\r\n", read).outcome == .succeeded)
         #expect(try parseResponse(dialect, "$-1\r\n", read).outcome == .missing)
-        guard case .wrong = try parseResponse(dialect, "$4\r\n1234\r\n", read).outcome else {
+        guard case .wrongContent = try parseResponse(dialect, "$4\r\n1234\r\n", read).outcome else {
             Issue.record("a short value was taken for one")
             return
         }
         let update = LoadRequestContext(operation: .update)
         #expect(try isWrong(parseResponse(dialect, "$-1\r\n", update)))
-        #expect(try parseResponse(dialect, "+OK\r\n", update).outcome == .done)
+        #expect(try parseResponse(dialect, "+OK\r\n", update).outcome == .succeeded)
         #expect(try parseResponse(dialect, "-MOVED 7 127.0.0.1:1\r\n", update).outcome == .failed("MOVED"))
     }
 
@@ -157,7 +159,7 @@ import Testing
         "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1;" + String(repeating: "x", count: 5_000),
         "HTTP/1.1 200 OK\r\nContent-Length: 67108865\r\n\r\n",
     ])
-    func `what is no answer is refused`(text: String) {
+    func `an invalid HTTP response is rejected`(text: String) {
         var buffer = ByteBuffer(string: text)
         #expect(throws: LoadProtocolError.self) {
             try KVDialect(plan, endpoint: endpoint).parseResponse(
@@ -166,14 +168,14 @@ import Testing
     }
 
     @Test(arguments: ["?\r\n", "$x\r\n", "$-2\r\n", "$9999999999999999999\r\n", "$67108865\r\n", "*1\r\n+OK\r\n"])
-    func `what is no reply of Redis is refused`(text: String) {
+    func `an invalid Redis reply is rejected`(text: String) {
         var buffer = ByteBuffer(string: text)
         #expect(throws: LoadProtocolError.self) {
             try RedisDialect(plan).parseResponse(from: &buffer, to: LoadRequestContext(operation: .read))
         }
     }
 
-    @Test func `base64 is that of RFC 4648`() {
+    @Test func `base64 conforms to RFC 4648`() {
         for (plain, encoded) in [
             ("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foob", "Zm9vYg=="), ("fooba", "Zm9vYmE="),
             ("foobar", "Zm9vYmFy"),
@@ -184,7 +186,7 @@ import Testing
         }
     }
 
-    @Test func `masters and their slots are read from Redis's own words`() {
+    @Test func `masters and their slots are parsed from the Redis node list`() {
         let text = """
             aa 127.0.0.1:7002@17002,host master - 0 1 2 connected 5461-10922
             bb 127.0.0.1:7001@17001 myself,master - 0 0 1 connected 0-5459 5460

@@ -7,8 +7,8 @@ import Testing
     private func plan(_ endpoint: LoadEndpoint, _ target: LoadTarget) -> LoadPlan {
         var plan = LoadPlan()
         (plan.endpoints, plan.target) = ([endpoint], target)
-        (plan.connections, plan.threads, plan.records, plan.valueBytes) = (4, 2, 300, 5)
-        (plan.warmUpSeconds, plan.seconds, plan.timeoutSeconds) = (0, 1, 2)
+        (plan.connectionCount, plan.threadCount, plan.recordCount, plan.valueBytes) = (4, 2, 300, 5)
+        (plan.warmUpSeconds, plan.measurementSeconds, plan.timeoutSeconds) = (0, 1, 2)
         return plan
     }
 
@@ -26,26 +26,26 @@ import Testing
         return error?.description ?? ""
     }
 
-    @Test func `a server that knows no such path was not loaded`() async throws {
+    @Test func `loading fails if the server returns 404`() async throws {
         let server = ScriptedServer { _, _ in .text(ScriptedServer.http("404 Not Found", "{}")) }
         #expect(try await failure(server, .kv).contains("status 404"))
     }
 
     @Test(arguments: ["503 Service Unavailable", "500 Internal Server Error"])
-    func `one record that was refused ends loading`(status: String) async throws {
+    func `one rejected record aborts loading`(status: String) async throws {
         let server = ScriptedServer { number, _ in
             .text(number == 20 ? ScriptedServer.http(status, "{}") : ScriptedServer.http("200 OK", #"{"acks":2}"#))
         }
-        let text = try await failure(server, .kv) { $0.records = 1_000_000 }
+        let text = try await failure(server, .kv) { $0.recordCount = 1_000_000 }
         #expect(text.contains("loading") && text.contains("status \(status.prefix(3))"), "\(text)")
     }
 
-    @Test func `a server that is gone ends loading`() async throws {
+    @Test func `a server that goes down aborts loading`() async throws {
         let server = ScriptedServer { number, _ in number >= 100 ? .vanish : .usual }
         #expect(try await failure(server, .redis).contains("loading"))
     }
 
-    @Test func `a cluster is known from the first server that answers`() async throws {
+    @Test func `a cluster is discovered from the first server that responds`() async throws {
         let server = ScriptedServer()
         let cluster = try await server.whileListening { endpoint in
             try await RedisMaster.discover([LoadEndpoint(host: "127.0.0.1", port: 1), endpoint])
@@ -58,7 +58,7 @@ import Testing
     }
 
     /// Each thread needs a connection to each master, so four are not enough for three masters and two threads.
-    @Test func `more masters than were named need connections, too`() async throws {
+    @Test func `discovered masters also need connections`() async throws {
         let server = ScriptedServer(nodes: { port in
             """
             aa 127.0.0.1:\(port)@1 myself,master - 0 0 1 connected 0-5460
@@ -71,16 +71,18 @@ import Testing
         #expect(text.contains("connections") && text.contains("3 masters"), "\(text)")
     }
 
-    @Test func `a master that holds none of the records is no target`() async throws {
+    @Test func `a master that holds none of the records is rejected as a target`() async throws {
         let server = ScriptedServer(nodes: { port in
-            let slot = Int(LoadServerRecords.slot(of: 0, LoadNames(prefix: "bench/")))
+            let slot = Int(LoadServerRecords.slot(of: 0, LoadKeys(prefix: "bench/")))
             return """
                 aa 127.0.0.1:\(port)@1 myself,master - 0 0 1 connected 0-\(slot) \(slot + 2)-16383
                 bb localhost:\(port)@1 master - 0 0 1 connected \(slot + 1)
 
                 """
         })
-        let text = try await failure(server, .redis) { ($0.records, $0.threads, $0.loads) = (1, 1, false) }
+        let text = try await failure(server, .redis) {
+            ($0.recordCount, $0.threadCount, $0.preloadsRecords) = (1, 1, false)
+        }
         #expect(text.contains("localhost") && text.contains("holds none of the 1 record"), "\(text)")
     }
 }

@@ -10,26 +10,28 @@ import Testing
     private func plan(_ endpoint: LoadEndpoint, _ mix: String = "get") throws -> LoadPlan {
         var plan = LoadPlan()
         (plan.endpoints, plan.target, plan.mix) = ([endpoint], .redis, try #require(LoadMix.preset(mix)))
-        (plan.connections, plan.threads, plan.records, plan.valueBytes) = (8, 2, 300, 5)
-        (plan.warmUpSeconds, plan.seconds, plan.timeoutSeconds) = (0, 1, 5)
+        (plan.connectionCount, plan.threadCount, plan.recordCount, plan.valueBytes) = (8, 2, 300, 5)
+        (plan.warmUpSeconds, plan.measurementSeconds, plan.timeoutSeconds) = (0, 1, 5)
         return plan
     }
 
-    @Test func `every record is put once, then the mix is counted`() async throws {
+    @Test func `every record is loaded once, then the operation mix is measured`() async throws {
         let server = ScriptedServer()
         let result = try await server.whileListening { endpoint in
             var plan = try plan(endpoint, "a")
             plan.warmUpSeconds = 1
             return try await LoadRun.perform(plan) { _ in }
         }
-        #expect(result.loading?.done == 300)
+        #expect(result.loadingTally?.completedCount == 300)
         let (reads, writes) = (result.tally.latency(.read).count, result.tally.latency(.update).count)
-        #expect(result.tally.failed == 0 && reads > 0 && writes > 0)
+        #expect(result.tally.failedCount == 0 && reads > 0 && writes > 0)
         #expect(server.sets.load(ordering: .relaxed) > 300 + Int(writes))
-        #expect(result.tally.done <= Int(reads + writes) && result.tally.seconds.reduce(0, +) == result.tally.done)
-        #expect(result.tally.sent == [Int(reads + writes)])
+        #expect(
+            result.tally.completedCount <= Int(reads + writes)
+                && result.tally.completedPerSecond.reduce(0, +) == result.tally.completedCount)
+        #expect(result.tally.sentPerServer == [Int(reads + writes)])
         let json = try JSONSerialization.jsonObject(with: LoadReport(result).json()) as? [String: Any]
-        #expect(json?["done"] as? Int == result.tally.done && json?["count"] as? Int == Int(reads + writes))
+        #expect(json?["done"] as? Int == result.tally.completedCount && json?["count"] as? Int == Int(reads + writes))
         for name in ["seed", "prefix", "warm_up_seconds", "timeout_seconds", "checks"] {
             #expect(json?[name] != nil, "\(name)")
         }
@@ -48,27 +50,29 @@ import Testing
         #expect(report.warnings.isEmpty, "\(report.warnings)")
     }
 
-    @Test func `failures are counted by their names and the load goes on`() async throws {
+    @Test func `failures are counted by name and the load continues`() async throws {
         let exceptions = [5: "-MOVED 1 x:1\r\n", 6: "$4\r\n1234\r\n", 7: "nonsense\r\n", 8: "", 9: "$-1\r\n"]
         let server = ScriptedServer { number, _ in
             exceptions[number].map { $0.isEmpty ? .close : .text($0) } ?? .usual
         }
         let result = try await server.whileListening { endpoint in
             var plan = try plan(endpoint)
-            (plan.loads, plan.checks) = (false, true)
+            (plan.preloadsRecords, plan.checksContent) = (false, true)
             return try await LoadRun.perform(plan) { _ in }
         }
         #expect(result.tally.failures["MOVED"] == 1)
         #expect(result.tally.failures["wrong: a value of 4 bytes"] == 1)
         #expect(result.tally.failures["connection closed"] == 1)
         #expect(result.tally.failures.keys.contains { $0.contains("reply starts with the unexpected byte") })
-        #expect(result.tally.missing == 1 && result.tally.failed == 4)
-        #expect(result.tally.done > 20)
+        #expect(result.tally.missingCount == 1 && result.tally.failedCount == 4)
+        #expect(result.tally.completedCount > 20)
         #expect(LoadReport(result).warnings.count >= 5)
-        #expect(result.invalidReason == "\(result.tally.wrong) responses were wrong" && result.tally.wrong == 2)
+        #expect(
+            result.invalidReason == "\(result.tally.wrongContentCount) responses were wrong"
+                && result.tally.wrongContentCount == 2)
     }
 
-    @Test func `wrong answers while warming up end the run`() async throws {
+    @Test func `wrong responses during warm-up abort the run`() async throws {
         await #expect(throws: LoadError.self) {
             let server = ScriptedServer { number, _ in number == 310 ? .text("$4\r\n1234\r\n") : .usual }
             try await server.whileListening { endpoint in
@@ -82,39 +86,39 @@ import Testing
         }
     }
 
-    @Test func `what nobody asked for is counted`() async throws {
+    @Test func `an unsolicited response is counted as wrong`() async throws {
         let server = ScriptedServer { number, _ in .text(number == 1 ? "+OK\r\n+OK\r\n" : "+OK\r\n") }
         let result = try await server.whileListening { endpoint in
             var plan = try plan(endpoint, "put")
-            plan.loads = false
+            plan.preloadsRecords = false
             return try await LoadRun.perform(plan) { _ in }
         }
-        #expect(result.tally.wrong == 1 && result.invalidReason == "1 responses were wrong")
+        #expect(result.tally.wrongContentCount == 1 && result.invalidReason == "1 responses were wrong")
     }
 
-    @Test func `an outage until the end is seen as one`() async throws {
+    @Test func `an outage that lasts until the end of the run shows as zero throughput`() async throws {
         let server = ScriptedServer { number, _ in number > 50 ? .vanish : .usual }
         let result = try await server.whileListening { endpoint in
             var plan = try plan(endpoint)
-            (plan.loads, plan.seconds) = (false, 3)
+            (plan.preloadsRecords, plan.measurementSeconds) = (false, 3)
             return try await LoadRun.perform(plan) { _ in }
         }
-        #expect(result.tally.seconds.count == 3 && result.tally.seconds.suffix(2) == [0, 0])
-        #expect(result.tally.done == 50 && result.tally.failures["connection closed"] == 8)
+        #expect(result.tally.completedPerSecond.count == 3 && result.tally.completedPerSecond.suffix(2) == [0, 0])
+        #expect(result.tally.completedCount == 50 && result.tally.failures["connection closed"] == 8)
     }
 
-    @Test func `nothing done is a fault`() async throws {
+    @Test func `a run without a completed operation is invalid`() async throws {
         let server = ScriptedServer { _, _ in .text("-LOADING Redis is loading\r\n") }
         let result = try await server.whileListening { endpoint in
             var plan = try plan(endpoint)
-            plan.loads = false
+            plan.preloadsRecords = false
             return try await LoadRun.perform(plan) { _ in }
         }
         #expect(result.invalidReason == "no operation completed")
         #expect(LoadReport(result).text.contains("all"))
     }
 
-    @Test func `neither the number nor the length of failures' names grows without end`() {
+    @Test func `the number and length of failure names are bounded`() {
         var tally = LoadTally(servers: 1)
         let long = String(repeating: "x", count: 1_000)
         for number in 0..<1_000 {
@@ -122,13 +126,13 @@ import Testing
         }
         var sum = LoadTally(servers: 1)
         for _ in 0..<3 { sum.add(tally) }
-        #expect(sum.failed == 3_000 && sum.failures.count == 65)
+        #expect(sum.failedCount == 3_000 && sum.failures.count == 65)
         #expect(sum.failures.keys.allSatisfy { $0.count <= 80 })
     }
 
     /// At 400 per second, a stall of half a second affects the 200 operations that become due during it. Each of them
     /// waits from its due time until the end of the stall.
-    @Test func `what was due while the server stalled waited since it was due`() async throws {
+    @Test func `latency during a server stall is measured from the scheduled time`() async throws {
         let server = ScriptedServer { number, _ in
             // No other connection gets a response either, because there is one thread.
             if number == 100 { usleep(500_000) }
@@ -136,13 +140,13 @@ import Testing
         }
         let result = try await server.whileListening { endpoint in
             var plan = try plan(endpoint)
-            (plan.rate, plan.loads, plan.seconds) = (400, false, 2)
+            (plan.rate, plan.preloadsRecords, plan.measurementSeconds) = (400, false, 2)
             return try await LoadRun.perform(plan) { _ in }
         }
         let latency = result.tally.latency(.read)
-        #expect(result.tally.failed == 0)
-        #expect(Int(latency.count) + result.tally.neverSent >= 799 && Int(latency.count) <= 800)
-        #expect(latency.longest >= 500_000_000)
+        #expect(result.tally.failedCount == 0)
+        #expect(Int(latency.count) + result.tally.neverSentCount >= 799 && Int(latency.count) <= 800)
+        #expect(latency.maximum >= 500_000_000)
         // 160 of 800 waited 100 ms or longer.
         #expect(latency.percentile(0.81) >= 100_000_000)
     }

@@ -13,14 +13,14 @@ import Testing
     private func plan(_ endpoint: LoadEndpoint, servers: Int = 1) throws -> LoadPlan {
         var plan = LoadPlan()
         plan.endpoints = [LoadEndpoint](repeating: endpoint, count: servers)
-        (plan.connections, plan.records, plan.valueBytes, plan.loads) = (8, 300, 5, false)
-        (plan.warmUpSeconds, plan.seconds, plan.timeoutSeconds) = (0, 1, 2)
+        (plan.connectionCount, plan.recordCount, plan.valueBytes, plan.preloadsRecords) = (8, 300, 5, false)
+        (plan.warmUpSeconds, plan.measurementSeconds, plan.timeoutSeconds) = (0, 1, 2)
         return plan
     }
 
     private func worker(_ plan: LoadPlan, connections: Int) async throws -> LoadWorker<KVDialect> {
         let serverRecords = plan.endpoints.map { _ in
-            LoadServerRecords(slots: nil, names: LoadNames(prefix: plan.prefix))
+            LoadServerRecords(slots: nil, keys: LoadKeys(prefix: plan.prefix))
         }
         let worker = LoadWorker(
             plan, index: 0, loop: MultiThreadedEventLoopGroup.singleton.next(), serverRecords: serverRecords, ranks: nil
@@ -37,12 +37,13 @@ import Testing
             let begin = BenchClock.now()
             return worker.run(
                 LoadPhase(
-                    kind: .mix, begin: begin, end: begin + end, isChecked: true, interval: interval, offset: offset))
+                    kind: .mix, startsAt: begin, endsAt: begin + end, checksContent: true, interval: interval,
+                    offset: offset))
         }.get()
     }
 
     /// The second operation is due one nanosecond before the end, so that its timer fires after the end.
-    @Test func `what came due too late to be sent keeps nobody from being answered`() async throws {
+    @Test func `an operation due too late to be sent does not cut off pending responses`() async throws {
         let server = ScriptedServer { _, _ in .late(WorkerTests.read, .milliseconds(500)) }
         let tally = try await server.whileListening { endpoint in
             let worker = try await worker(try plan(endpoint), connections: 2)
@@ -50,33 +51,33 @@ import Testing
             return try await run(worker, end: 200_000_000, interval: 199_999_999)
         }
         #expect(tally.failures == [:])
-        #expect(tally.latency(.read).count == 1 && tally.neverSent == 1)
+        #expect(tally.latency(.read).count == 1 && tally.neverSentCount == 1)
     }
 
-    @Test func `operations at fixed times go to all servers in turn`() async throws {
+    @Test func `fixed-rate operations are spread over all servers`() async throws {
         let server = ScriptedServer { _, _ in .text(WorkerTests.read) }
         let tally = try await server.whileListening { endpoint in
             var plan = try plan(endpoint, servers: 4)
             plan.rate = 400
             return try await LoadRun.perform(plan) { _ in }.tally
         }
-        #expect(tally.failed == 0)
-        let all = tally.sent.reduce(0, +)
-        #expect(all > 40 && tally.sent.allSatisfy { $0 > all / 8 }, "\(tally.sent)")
+        #expect(tally.failedCount == 0)
+        let all = tally.sentPerServer.reduce(0, +)
+        #expect(all > 40 && tally.sentPerServer.allSatisfy { $0 > all / 8 }, "\(tally.sentPerServer)")
     }
 
     /// Operations are due after 1/2, 3/2 and 5/2 of the three intervals.
     @Test(arguments: [0, 0.5] as [Double])
-    func `operations that nobody could send are all counted`(offset: Double) async throws {
+    func `operations that could not be sent are all counted`(offset: Double) async throws {
         let interval = 100_000_000 / 3.0
         let plan = try plan(LoadEndpoint(host: "127.0.0.1", port: 1))
         let worker = try await worker(plan, connections: 0)
         let tally = try await run(worker, end: 100_000_000, interval: interval, offset: offset * interval)
-        #expect(tally.neverSent == 3)
+        #expect(tally.neverSentCount == 3)
     }
 
     /// The server is gone before loading begins, so that no operation can fail.
-    @Test func `loading waits for no server that stays away`() async throws {
+    @Test func `loading times out if a server stays down`() async throws {
         let server = ScriptedServer { _, _ in .vanish }
         let tally = try await server.whileListening { endpoint in
             var plan = try plan(endpoint)
@@ -86,14 +87,14 @@ import Testing
             let first = try await run(worker, end: 10_000_000, interval: 20_000_000)
             #expect(first.failures == ["connection closed": 1])
             return try await worker.loop.flatSubmit {
-                worker.run(LoadPhase(kind: .loading, begin: BenchClock.now(), end: .max, isChecked: true))
+                worker.run(LoadPhase(kind: .loading, startsAt: BenchClock.now(), endsAt: .max, checksContent: true))
             }.get()
         }
         #expect(tally.failures.keys.contains { $0.hasSuffix("for 1 s") }, "\(tally.failures)")
         #expect(tally.latency.count == 0)
     }
 
-    @Test func `percentiles beyond what was sent are not those of what was sent`() async throws {
+    @Test func `percentiles that fall among unsent operations are reported as not sent`() async throws {
         let server = ScriptedServer { number, _ in
             number > 20 ? .late(WorkerTests.read, .seconds(60)) : .text(WorkerTests.read)
         }
@@ -103,14 +104,14 @@ import Testing
             return try await LoadRun.perform(plan) { _ in }
         }
         #expect(result.tally.latency.count <= 20)
-        #expect(Int(result.tally.latency.count) + result.tally.failed + result.tally.neverSent == 100)
+        #expect(Int(result.tally.latency.count) + result.tally.failedCount + result.tally.neverSentCount == 100)
         let json = try JSONSerialization.jsonObject(with: LoadReport(result).json()) as? [String: Any]
         #expect((json?["latency_ns"] as? [String: Any])?["p50"] is NSNull)
         let row = try #require(LoadReport(result).rows.last)
         #expect(row.suffix(5) == ["not sent", "not sent", "not sent", "not sent", "not sent"], "\(row)")
     }
 
-    @Test func `a second answer to one question is none to the next`() async throws {
+    @Test func `a duplicate response is not attributed to the next request`() async throws {
         let server = ScriptedServer { number, _ in
             .text(number == 5 ? WorkerTests.read + WorkerTests.read : WorkerTests.read)
         }

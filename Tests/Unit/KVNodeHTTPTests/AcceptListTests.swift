@@ -8,7 +8,7 @@ import Testing
         "gzip", "GZip", "x-gzip", "*", "br,\tgzip\t", ",,gzip,", "gzip;q=0.001", "gzip ; Q=1.000", "*;q=0, gzip",
         "identity;q=0.5, gzip;q=0.5", "br;q=0, gzip",
     ])
-    func `gzip is sent when it is welcome`(_ field: String) { #expect(AcceptList(field).prefersGzip) }
+    func `gzip is sent if the client accepts it`(_ field: String) { #expect(AcceptList(field).prefersGzip) }
 
     @Test(arguments: [
         "", ";", "br", "gzipped", "g zip", "gzip;q=0", "gzip;Q=0", "gzip;\tq=0", "gzip;q=0.000\t, br", "gzip;q=0.",

@@ -35,7 +35,7 @@ import Testing
         }
     }
 
-    @Test func `a reader gets half of the connections`() async throws {
+    @Test func `a read-only token gets half of the connections`() async throws {
         try await Self.withGuardedServer(limits: HTTPServerLimits(maximumConnections: 6)) {
             (http: RawHTTP, node: ScriptedNode, headers: [String: [String: String]]) async throws in
             node.respond(.absent)
@@ -68,7 +68,7 @@ import Testing
         }
     }
 
-    @Test func `every path wants a token, and rights to change anything`() async throws {
+    @Test func `every path except the probes requires a token, and changes require permission`() async throws {
         try await Self.withGuardedServer {
             (http: RawHTTP, node: ScriptedNode, headers: [String: [String: String]]) async throws in
             let operations = try await Self.operations(http, headers["admin", default: [:]])
@@ -94,7 +94,7 @@ import Testing
         }
     }
 
-    @Test func `a token for some keys sees and changes no others`() async throws {
+    @Test func `a token limited to a prefix cannot read or change other keys`() async throws {
         try await Self.withGuardedServer {
             (http: RawHTTP, node: ScriptedNode, headers: [String: [String: String]]) async throws in
             let jobs = headers["jobs", default: [:]]
@@ -123,7 +123,7 @@ import Testing
         }
     }
 
-    @Test func `a batch of a reader may only read`() async throws {
+    @Test func `a batch with a read-only token may only read`() async throws {
         try await Self.withGuardedServer {
             (http: RawHTTP, node: ScriptedNode, headers: [String: [String: String]]) async throws in
             let reader = headers["reader", default: [:]]
@@ -134,7 +134,7 @@ import Testing
         }
     }
 
-    @Test func `who tries many tokens is told to wait, others are not`() async throws {
+    @Test func `repeated invalid tokens are rate-limited, valid tokens are not`() async throws {
         try await Self.withGuardedServer {
             (http: RawHTTP, _: ScriptedNode, headers: [String: [String: String]]) async throws in
             var statuses: Set<Int> = []

@@ -23,11 +23,11 @@ import Testing
             let pipeline = channel.pipeline.syncOperations
             try pipeline.addHandlers([HTTPResponseEncoder(), ByteToMessageHandler(HTTPRequestDecoder())])
             let guardian = ConnectionGuard(
-                serverState, encoder: try pipeline.context(handlerType: HTTPResponseEncoder.self))
+                serverState, encoderContext: try pipeline.context(handlerType: HTTPResponseEncoder.self))
             try pipeline.addHandler(guardian)
             try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
             try channel.writeInbound(ByteBuffer(string: text))
-            if let grant { #expect(guardian.assign(to: grant)) }
+            if let grant { #expect(guardian.admit(for: grant)) }
             serverState.shutdownState.socketOpened()
             return channel
         }

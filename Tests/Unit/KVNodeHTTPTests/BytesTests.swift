@@ -20,7 +20,7 @@ import Testing
         #expect(isAccepted == isValid)
     }
 
-    @Test func `no byte and no place among eight is overlooked`() {
+    @Test func `word-wide byte checks detect every byte value at each of the eight positions`() {
         for neighbour in [0x20, 0x21, 0x41, 0x7E] as [UInt8] {
             for byte in UInt8.min...UInt8.max {
                 for place in 0..<8 {
@@ -29,14 +29,14 @@ import Testing
                     let text = eight(bytes)
                     #expect((text.below(0x20) != 0) == bytes.contains { $0 < 0x20 })
                     #expect((text.equal(to: 0x22) != 0) == bytes.contains(0x22))
-                    #expect((text.high != 0) == bytes.contains { $0 > 127 })
+                    #expect((text.nonASCII != 0) == bytes.contains { $0 > 127 })
                     #expect((text.delOrNonASCII != 0) == bytes.contains { $0 >= 127 })
                 }
             }
         }
     }
 
-    @Test func `strings are read alike wherever their last and their odd bytes stand`() throws {
+    @Test func `strings are scanned correctly for any length and any position of a special byte`() throws {
         for length in 0..<20 {
             for place in 0..<max(1, length) {
                 for odd in ["é", "\\n", "\\\\", "\u{7F}", " ", "\u{1}"] {
@@ -61,7 +61,7 @@ import Testing
         }
     }
 
-    @Test func `a sink holds what was written, however much`() {
+    @Test func `a sink holds all written bytes, regardless of size`() {
         var (sink, expected) = (ByteSink(capacity: 0), [UInt8]())
         for number in [0, 9, 10, 99, 100, 4_711, UInt64.max - 1, .max] {
             sink.append(decimal: number)
@@ -87,7 +87,7 @@ import Testing
         sink.withBytes { #expect(Array($0) == Array("next".utf8)) }
     }
 
-    @Test func `names for requests differ and are valid`() {
+    @Test func `request IDs are unique and valid`() {
         let ids = RequestIDs()
         let names = (0..<2_000).map { _ in ids.make() }
         #expect(Set(names).count == names.count)

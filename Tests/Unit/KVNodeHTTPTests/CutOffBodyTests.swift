@@ -23,7 +23,7 @@ import Testing
     ]
 
     @Test(arguments: beginnings, End.allCases)
-    func `nothing is written of a body that was cut off`(beginning: String, end: End) async throws {
+    func `a truncated body is not written`(beginning: String, end: End) async throws {
         try await withServer(limits: HTTPServerLimits(idleTimeout: .milliseconds(300))) { http, node in
             node.respond(.written(.one, acks: 2, required: 2, value: nil))
             _ = try await http.connected { connection in

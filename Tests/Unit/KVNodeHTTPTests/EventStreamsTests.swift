@@ -23,7 +23,7 @@ import Testing
         }
     }
 
-    @Test func `one token gets half of the streams, and admins find a place`() throws {
+    @Test func `one token gets half of the streams, and some are reserved for admins`() throws {
         let streams = StreamLimit(16)
         func take(_ name: String, _ rights: Grant.Rights, _ count: Int) -> [StreamLimit.Permit] {
             (0..<count).compactMap { _ in
@@ -42,7 +42,7 @@ import Testing
         withExtendedLifetime((one, two, admins)) {}
     }
 
-    @Test func `a stream ends when its token is taken back`() async throws {
+    @Test func `a stream is closed when its token is revoked`() async throws {
         let written = Written()
         let client = EventStreams.Client(
             grant: Grant(name: "app", rights: .read),

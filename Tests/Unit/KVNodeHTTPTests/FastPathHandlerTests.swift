@@ -12,13 +12,13 @@ import Testing
     private final class Responder: FastPath {
         let maximumBodyLength = 64 << 10
         let asked = Mutex(0)
-        let held = Mutex<[@Sendable (Document) -> Void]>([])
+        let held = Mutex<[@Sendable (PreparedResponse) -> Void]>([])
 
         func handles(_ head: RequestHead) -> Bool { true }
 
         func respond(
             _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
-            completion: @escaping @Sendable (Document) -> Void
+            completion: @escaping @Sendable (PreparedResponse) -> Void
         ) {
             asked.withLock { $0 += 1 }
             held.withLock { $0.append(completion) }
@@ -26,7 +26,7 @@ import Testing
 
         var count: Int { asked.withLock { $0 } }
 
-        func release(_ document: Document) {
+        func release(_ document: PreparedResponse) {
             for completion in held.withLock({ held in
                 defer { held = [] }
                 return held
@@ -47,13 +47,14 @@ import Testing
         let parser = ByteToMessageHandler(HTTPRequestDecoder(leftOverBytesStrategy: .forwardBytes))
         try pipeline.addHandlers([HTTPResponseEncoder(), parser])
         let guardian = ConnectionGuard(
-            serverState, encoder: try pipeline.context(handlerType: HTTPResponseEncoder.self))
+            serverState, encoderContext: try pipeline.context(handlerType: HTTPResponseEncoder.self))
         try pipeline.addHandler(guardian)
-        let route = Route("/kv/*", label: "kv", access: .nothing, inputs: RouteInputs.key) {
+        let route = Route("/kv/*", label: "kv", access: .unauthenticated, inputs: RouteInputs.keyRoute) {
             throw Problem.notFound(path: $0.path)
         }
         handler = FastPathHandler(
-            [FastRoute(route: route, path: responder, label: 0)], connection: guardian, serverState: serverState)
+            [FastRoute(route: route, fastPath: responder, labelIndex: 0)], connection: guardian,
+            serverState: serverState)
         try pipeline.addHandler(handler, position: .before(parser))
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
     }
@@ -66,20 +67,20 @@ import Testing
         try channel.writeOutbound(HTTPServerResponsePart.end(nil))
     }
 
-    @Test func `a connection whose reads end amid requests holds no more than one of them`() throws {
+    @Test func `a connection's buffer stays bounded if reads end mid-request`() throws {
         let value = String(repeating: "v", count: 32 << 10)
         let request = "PUT /kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: \(value.utf8.count)\r\n\r\n\(value)"
         try send("P")
         for _ in 0..<200 {
             try send(String(request.dropFirst()) + "P")
-            responder.release(Document(.noContent))
+            responder.release(PreparedResponse(.noContent))
             while try channel.readOutbound(as: IOData.self) != nil {}
         }
         #expect(responder.count == 200)
-        #expect(handler.capacity < 1 << 20)
+        #expect(handler.bufferCapacity < 1 << 20)
     }
 
-    @Test func `nothing is done after the last request that a client announced`() throws {
+    @Test func `requests after one that closes the connection are not processed`() throws {
         try send("GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
         try responseGenerally()
         // The parser rejects the request, and the fast path is not consulted.
@@ -87,27 +88,27 @@ import Testing
         #expect(responder.count == 0)
     }
 
-    @Test func `the next request is the fastPath's again after one that wasn't`() throws {
+    @Test func `the fast path resumes after a request on the general path`() throws {
         try send("GET /livez HTTP/1.1\r\nHost: x\r\n\r\nGET /kv/a HTTP/1.1\r\nHost: x\r\n\r\n")
         #expect(responder.count == 0, "the general path still owes an answer, and gets the next request too")
         try responseGenerally()
         try responseGenerally()
         try send("GET /kv/a HTTP/1.1\r\nHost: x\r\n\r\n")
         #expect(responder.count == 1)
-        responder.release(Document(.noContent))
+        responder.release(PreparedResponse(.noContent))
         try send("POST /keys HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n")
         try responseGenerally()
         try send("GET /kv/a HTTP/1.1\r\nHost: x\r\n\r\n")
         #expect(responder.count == 1, "who sends what only the parser delimits stays with it")
     }
 
-    @Test func `requests that wait are answered in order behind answers longer than the channel takes`() throws {
+    @Test func `pipelined requests are served in order when responses exceed the channel's buffer`() throws {
         let get = "GET /kv/a HTTP/1.1\r\nHost: x\r\n\r\n"
         try send(get + get + get)
         var sent: [String] = []
         for number in 1...3 {
             #expect(responder.count == number, "one at a time")
-            responder.release(Document(.ok, body: [UInt8](repeating: UInt8(48 + number), count: 256 << 10)))
+            responder.release(PreparedResponse(.ok, body: [UInt8](repeating: UInt8(48 + number), count: 256 << 10)))
             while let part = try channel.readOutbound(as: IOData.self) {
                 guard case .byteBuffer(let buffer) = part else { continue }
                 sent.append(String(buffer: buffer))
@@ -117,10 +118,10 @@ import Testing
         #expect(bodies == ["1", "2", "3"])
     }
 
-    @Test func `each of the requests that wait gets its own ID`() throws {
+    @Test func `each pipelined request gets its own ID`() throws {
         try send(["a", "b", "c"].map { "GET /kv/k HTTP/1.1\r\nHost: x\r\nX-Request-Id: \($0)\r\n\r\n" }.joined())
         for id in ["a", "b", "c"] {
-            responder.release(Document(.noContent))
+            responder.release(PreparedResponse(.noContent))
             guard case .byteBuffer(let buffer)? = try channel.readOutbound(as: IOData.self) else {
                 Issue.record("no response to \(id)")
                 return
@@ -130,20 +131,21 @@ import Testing
     }
 
     @Test func `a response that has not been sent is not overwritten by the next`() {
-        var encoder = DocumentEncoder(dates: DateField())
+        var encoder = PreparedResponseEncoder(dateHeader: DateHeaderCache())
         let bodies = [100, 10, 0, 5_000, 100, 600, 100].enumerated().map { String(repeating: "\($0)", count: $1) }
         let responses = bodies.map {
-            encoder.encode(Document(.ok, body: Array($0.utf8)), requestID: "r", isHead: false, shouldClose: false)
+            encoder.encode(
+                PreparedResponse(.ok, body: Array($0.utf8)), requestID: "r", isHead: false, shouldClose: false)
         }
         #expect(responses.map { String(buffer: $0).components(separatedBy: "\r\n\r\n")[1...].joined() } == bodies)
     }
 
     @Test(arguments: ["worker1\r\nX-Evil: 1", "worker\u{0}", "arbeiter\u{FC}", "\u{7F}"])
-    func `a leader's name that no header may hold is left out`(leader: String) {
+    func `a leader name that is invalid in a header is omitted`(leader: String) {
         func written(_ leader: String) -> String {
             var bytes = ByteSink(capacity: 0)
-            Document(.ok, leader: leader).write(
-                to: &bytes, lines: [], requestID: "r", isHead: false, shouldClose: false)
+            PreparedResponse(.ok, leader: leader).write(
+                to: &bytes, commonHeaderLines: [], requestID: "r", isHead: false, shouldClose: false)
             return String(decoding: bytes.finish(), as: UTF8.self)
         }
         #expect(written(leader) == "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nX-Request-Id: r\r\n\r\n")

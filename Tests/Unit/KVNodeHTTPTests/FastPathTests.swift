@@ -13,7 +13,7 @@ import Testing
         }
     }
 
-    @Test func `answers come in the order of the requests, whichever way these go`() async throws {
+    @Test func `responses are in request order across the fast and general paths`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.value(.of("k", Array("v".utf8))))
             let targets = [
@@ -31,7 +31,7 @@ import Testing
         }
     }
 
-    @Test func `thousands of requests sent at once are all answered`() async throws {
+    @Test func `thousands of pipelined requests all get a response`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.written(.one, acks: 2, required: 2, value: nil))
             var text = ""
@@ -48,7 +48,7 @@ import Testing
     /// Sends bodies that look like requests, a body that only the parser can delimit, and fast-path requests between
     /// them.
     @Test(arguments: [1, 3, 50, 10_000])
-    func `requests that come in pieces are the same requests`(piece: Int) async throws {
+    func `fragmented requests are parsed like whole ones`(piece: Int) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.written(.one, acks: 2, required: 2, value: nil))
             let inner = "PUT /kv/never HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n"
@@ -78,7 +78,7 @@ import Testing
         }
     }
 
-    @Test func `a body that does not come in time is refused`() async throws {
+    @Test func `a body that does not arrive in time is rejected`() async throws {
         let limits = HTTPServerLimits(bodyTimeout: .zero)
         try await withServer(usesFastPath: true, limits: limits) { (http: RawHTTP, node) async throws in
             let response = try await http.connected { connection in
@@ -90,7 +90,7 @@ import Testing
         }
     }
 
-    @Test func `a body in pieces is put together`() async throws {
+    @Test func `a fragmented body is reassembled`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.written(.one, acks: 2, required: 2, value: nil))
             let value = String(repeating: "0123456789", count: 6_000)
@@ -103,7 +103,9 @@ import Testing
         ["If-Match": "\"3.2.17\"", "if-match": "\"3.2.18\""],
         ["Connection": "keep-alive, close"], ["Upgrade": "h2c"],
     ])
-    func `heads that need more than a look get the same answer the general way`(fields: [String: String]) async throws {
+    func `requests with complex headers get the same status with and without the fast path`(fields: [String: String])
+        async throws
+    {
         var statuses: [Int] = []
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.value(.of("k", Array("v".utf8))))

@@ -28,7 +28,7 @@ import Testing
         Array("+1".utf8), Array(" ,".utf8), Array("HTTP/1.0".utf8), Array("Upgrade: h2c\r\n".utf8),
     ]
 
-    private func find(_ bytes: some Sequence<UInt8>) throws(RequestHead.NeedsGeneralParser) -> RequestHead.Found? {
+    private func find(_ bytes: some Sequence<UInt8>) throws(RequestHead.NeedsGeneralParser) -> RequestHead.ParsedHead? {
         try RequestHead.find(in: ByteBuffer(bytes: bytes), maximumFields: 100)
     }
 
@@ -66,7 +66,7 @@ import Testing
         }
     }
 
-    @Test func `whatever is found is what the parser finds`() throws {
+    @Test func `the fast path parses a request head exactly as the general parser does`() throws {
         var random = SplitMix64(seed: 7)
         var found = 0
         for _ in 0..<6_000 {
@@ -96,7 +96,7 @@ import Testing
             // Nothing is read after a request that the client marks as its last.
             #expect((parsed(bytes[..<end] + Self.next)?.heads == 2) == !head.head.shouldClose, shown)
             #expect(values("host", seen) == [head.head.host], shown)
-            guard head.isPlain else { continue }
+            guard head.isFastPathEligible else { continue }
             #expect(values("if-match", seen) == (head.head.ifMatch.map { [$0] } ?? []), shown)
             #expect(values("if-none-match", seen) == (head.head.ifNoneMatch.map { [$0] } ?? []), shown)
             #expect(values("content-type", seen) == (head.head.contentType.map { [$0] } ?? []), shown)
@@ -107,7 +107,7 @@ import Testing
     }
 
     @Test(arguments: heads.dropLast())
-    func `a head is found when its last byte is there`(text: String) throws {
+    func `a request head is recognized only once its last byte has arrived`(text: String) throws {
         let bytes = Array(text.utf8)
         let whole = try #require(try find(bytes))
         for count in 0..<whole.length { #expect(try find(bytes[..<count]) == nil) }
@@ -126,7 +126,7 @@ import Testing
         "GET / HTTP/1.1\r\nUpgrade: h2c\r\n", "GET / HTTP/1.1\r\nConnection: keep-alive, close\r\n",
         "GET /a b HTTP/1.1\r\n", "GET /\u{E9} HTTP/1.1\r\n",
     ])
-    func `what is unclear is left to the parser`(text: String) {
+    func `an ambiguous request head is left to the general parser`(text: String) {
         #expect(throws: RequestHead.NeedsGeneralParser.self) { try find(text.utf8) }
     }
 }

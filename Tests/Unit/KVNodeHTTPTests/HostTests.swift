@@ -7,7 +7,7 @@ import Testing
 /// A page on another site can point one of its host names at this machine (DNS rebinding).
 @Suite struct HostTests {
     @Test(arguments: ["evil.example", "evil.example:8001", "localhost.evil.example", "127.0.0.1.evil.example", "a.b."])
-    func `requests to a foreign name are refused, reads too`(host: String) async throws {
+    func `requests for an unknown host name are rejected, including reads`(host: String) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.value(.of("k", Array("v".utf8))))
             for target in ["/kv/k", "/kv/k?timeout=100", "/keys", "/health"] {
@@ -26,7 +26,7 @@ import Testing
         "127.0.0.1", "127.0.0.1:8001", "[::1]:8001", "[::1]", "10.1.2.3", "localhost", "LOCALHOST:80", "app.localhost",
         "worker1", "worker1:8001", "kv.example.com", "KV.example.com:8001", "kv.example.com.",
     ])
-    func `requests to addresses, local and configured names are answered`(host: String) async throws {
+    func `requests for IP addresses, local names and configured names are served`(host: String) async throws {
         try await withServer(hosts: ["kv.Example.com"]) { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.value(.of("k", Array("v".utf8))))
             let text = "GET /kv/k HTTP/1.1\r\nHost: \(host)\r\nConnection: close\r\n\r\n"
@@ -34,7 +34,7 @@ import Testing
         }
     }
 
-    @Test func `a connection may not change to a foreign name`() async throws {
+    @Test func `a connection cannot switch to an unknown host name`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.value(.of("k", Array("v".utf8))))
             let text =

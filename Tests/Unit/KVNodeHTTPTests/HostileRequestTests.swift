@@ -21,7 +21,7 @@ import Testing
     }
 
     @Test(arguments: ["/kv/", "/kv/%00", "/kv/a%00b", "/kv/%FF", "/kv/%", "/kv/%4", "/kv/%zz", "/kv/%C0%AF"])
-    func `what is no key is refused`(target: String) async throws {
+    func `an invalid key is rejected`(target: String) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             let response = try await http("GET", target)
             #expect(response.status == 400)
@@ -38,7 +38,7 @@ import Testing
         }
     }
 
-    @Test func `keys with line ends never reach a header`() async throws {
+    @Test func `keys with line breaks never reach a header`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.written(.one, acks: 2, required: 2, value: nil))
             let response = try await http("PUT", "/kv/a%0D%0AX-Evil:%201", body: "v")
@@ -57,7 +57,7 @@ import Testing
         (#"{"value":"a=","encoding":"base64"}"#, "base64"), (#"{"value":"a",}"#, "field name"),
         ("{\n\"value\" 1}", "line 2, column 9"),
     ])
-    func `malformed JSON is refused with its place`(body: String, hint: String) async throws {
+    func `malformed JSON is rejected with its location`(body: String, hint: String) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             let response = try await http.json("PUT", "/kv/a", body)
             #expect(response.status == 400)
@@ -66,7 +66,7 @@ import Testing
         }
     }
 
-    @Test func `five megabytes are too much, announced or not`() async throws {
+    @Test func `oversized raw and JSON values are rejected with 413`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             let large = String(repeating: "v", count: 5_000_000)
             #expect(try await http("PUT", "/kv/a", body: large).status == 413)
@@ -78,14 +78,14 @@ import Testing
         }
     }
 
-    @Test func `a value of exactly the limit is taken`() async throws {
+    @Test func `a value exactly at the size limit is accepted`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.written(.one, acks: 2, required: 2, value: nil))
             #expect(try await http("PUT", "/kv/a", body: String(repeating: "v", count: 1 << 20)).status == 200)
         }
     }
 
-    @Test func `a chunked body without end is cut off`() async throws {
+    @Test func `an endless chunked body is cut off`() async throws {
         let limits = HTTPServerLimits(maximumDiscardedLength: 1 << 20)
         try await withServer(limits: limits) { (http: RawHTTP, node: ScriptedNode) async throws in
             var request = "PUT /kv/a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
@@ -106,7 +106,7 @@ import Testing
         "GET /kv/a b HTTP/1.1\r\nHost: x\r\n\r\n", "nonsense\r\n\r\n", "GET /kv/a HTTP/1.1\r\nBad Name: x\r\n\r\n",
         "GET /kv/a HTTP/1.1\r\nHost: x\r\nX: a\r\n b\r\n\r\n",
     ])
-    func `what is no HTTP is answered with 400 and the end`(request: String) async throws {
+    func `invalid HTTP gets 400 and closes the connection`(request: String) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             let response = try await http.send(Array(request.utf8))
             #expect(response.status == 400)
@@ -118,7 +118,7 @@ import Testing
         }
     }
 
-    @Test func `too many and too long header fields are answered with 431`() async throws {
+    @Test func `too many or oversized header fields get 431`() async throws {
         try await withServer { (http: RawHTTP, _: ScriptedNode) async throws in
             let many = (0..<200).map { "X-\($0): v\r\n" }.joined()
             for path in ["/livez", "/kv/a"] {
@@ -131,7 +131,7 @@ import Testing
         }
     }
 
-    @Test func `a client that waits before it sends is told to go on`() async throws {
+    @Test func `a client that expects 100 Continue receives it`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.written(.one, acks: 2, required: 2, value: nil))
             let text =
@@ -142,7 +142,7 @@ import Testing
         }
     }
 
-    @Test func `a request that does not arrive ends its connection`() async throws {
+    @Test func `an incomplete request times out and closes its connection`() async throws {
         try await withServer(limits: HTTPServerLimits(idleTimeout: .milliseconds(200))) {
             (http: RawHTTP, _: ScriptedNode) async throws in
             #expect(try await http.sendRaw(Array("GET /kv/a HTT".utf8)).starts(with: "HTTP/1.1 408".utf8))
@@ -162,7 +162,7 @@ import Testing
         }
     }
 
-    @Test func `a connection at rest outlasts one whose request does not arrive`() async throws {
+    @Test func `an idle connection has a longer timeout than an incomplete request`() async throws {
         let limits = HTTPServerLimits(idleTimeout: .milliseconds(200), keepAlive: .seconds(3_600))
         try await withServer(limits: limits) { (http: RawHTTP, _: ScriptedNode) async throws in
             let port = http.port
@@ -183,7 +183,7 @@ import Testing
     }
 
     @Test(arguments: ["/kv/a", "/livez", "/keys"])
-    func `an answer to HTTP 1.0 ends with the connection and has no chunks`(_ path: String) async throws {
+    func `an HTTP 1.0 response is not chunked and closes the connection`(_ path: String) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.value(.of("a", Array("v".utf8))))
             let response = String(
@@ -192,7 +192,7 @@ import Testing
         }
     }
 
-    @Test func `requests from foreign pages and forms are refused`() async throws {
+    @Test func `cross-origin writes and form posts are rejected`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.written(.one, acks: 2, required: 2, value: 1))
             #expect(try await http("PUT", "/kv/a", ["Origin": "http://evil.example"], body: "v").status == 403)
@@ -209,7 +209,7 @@ import Testing
     }
 
     @Test(arguments: ["/", "/nothing", "/kv", "/keys/", "/watch/", "/kv/missing", "/debug/pprof", "*"])
-    func `every answer carries the security fields`(target: String) async throws {
+    func `every response carries the security headers`(target: String) async throws {
         try await withServer { (http: RawHTTP, _: ScriptedNode) async throws in
             let response = try await http("GET", target)
             #expect(response.status == 404)
@@ -228,7 +228,9 @@ import Testing
         ("PUT", "/keys", "GET, HEAD, DELETE"), ("GET", "/batch", "POST"), ("GET", "/txn", "POST"),
         ("DELETE", "/health", "GET, HEAD"),
     ])
-    func `wrong methods name the right ones`(method: String, target: String, allowed: String) async throws {
+    func `an unsupported method gets 405 with the allowed methods`(method: String, target: String, allowed: String)
+        async throws
+    {
         try await withServer { (http: RawHTTP, _: ScriptedNode) async throws in
             let response = try await http(method, target)
             #expect(response.status == 405)
@@ -241,14 +243,14 @@ import Testing
         "/kv/a?timeout=1&timeout=2", "/kv/a?%zz=1", "/keys?limit=0", "/keys?limit=1001", "/keys?cursor=!",
         "/keys?delimiter=", "/health?x=1", "/replicas",
     ])
-    func `queries are strict`(target: String) async throws {
+    func `invalid query parameters are rejected`(target: String) async throws {
         try await withServer { (http: RawHTTP, _: ScriptedNode) async throws in
             #expect(try await http("GET", target).status == 400)
         }
     }
 
     @Test(arguments: ["has space", "line", String(repeating: "x", count: 65), "<script>"])
-    func `an unfit request id is replaced`(id: String) async throws {
+    func `an invalid request ID is replaced`(id: String) async throws {
         try await withServer { (http: RawHTTP, _: ScriptedNode) async throws in
             let response = try await http("GET", "/livez", ["X-Request-Id": id])
             #expect((response.headers["x-request-id"] == id) == (id == "line"))

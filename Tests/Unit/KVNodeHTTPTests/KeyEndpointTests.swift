@@ -8,7 +8,7 @@ import Testing
 @Suite struct KeyEndpointTests {
     // MARK: Writing
 
-    @Test func `a written value answers 200 with version, quorum and leader`() async throws {
+    @Test func `a write returns 200 with version, quorum and leader`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.written(.one, acks: 2, required: 2, value: nil))
             let response = try await http.json("PUT", "/kv/mykey", #"{"value":"my\nvalue"}"#)
@@ -45,7 +45,7 @@ import Testing
         ("Content-Range", "bytes 6-9/10", 400, "partial_body"), ("Content-Encoding", "gzip", 415, "encoded_body"),
         ("Content-Type", "multipart/form-data; boundary=b", 415, "form_body"),
     ])
-    func `parts, packed bodies and forms are no values`(
+    func `partial, compressed and form bodies are rejected as values`(
         _ field: String, _ value: String, _ status: Int, _ code: String
     ) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
@@ -91,14 +91,14 @@ import Testing
     @Test(arguments: [
         ["If-Match": "unquoted"], ["If-None-Match": "\"3.2.17\""], ["If-Match": "*", "If-None-Match": "*"],
     ])
-    func `malformed conditions are refused`(headers: [String: String]) async throws {
+    func `malformed conditions are rejected`(headers: [String: String]) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             #expect(try await http("PUT", "/kv/a", headers, body: "v").status == 400)
             #expect(node.operations.isEmpty)
         }
     }
 
-    @Test func `deleting answers 204 with and without a value`() async throws {
+    @Test func `a delete returns 204 whether or not the key exists`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.written(.one, acks: 2, required: 2, value: nil))
             #expect(try await http("DELETE", "/kv/a").status == 204)
@@ -110,7 +110,7 @@ import Testing
         }
     }
 
-    @Test func `increment takes a step and gives the sum`() async throws {
+    @Test func `increment takes a step and returns the sum`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.written(.one, acks: 3, required: 2, value: 42))
             let response = try await http.json("POST", "/kv/a/b/increment", #"{"by":-2}"#)
@@ -121,7 +121,7 @@ import Testing
         }
     }
 
-    @Test func `a key that ends in increment is reached by the other methods`() async throws {
+    @Test func `a key that ends in increment is accessible with methods other than POST`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.value(.of("a/increment", Array("v".utf8))))
             #expect(try await http("GET", "/kv/a/increment").body.contains(#""key":"a/increment""#))
@@ -130,7 +130,7 @@ import Testing
 
     // MARK: Reading
 
-    @Test func `text is answered as text and other bytes as base64`() async throws {
+    @Test func `text is returned as text and other bytes as base64`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.value(.of("k", Array("<é\"\u{1}>".utf8), expiresAt: 9_999_999_999_999)))
             let text = try await http("GET", "/kv/k")
@@ -143,7 +143,7 @@ import Testing
         }
     }
 
-    @Test func `a raw value is a download`() async throws {
+    @Test func `a raw value is served as an attachment`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.value(.of("k", Array("<script>".utf8))))
             let response = try await http("GET", "/kv/k", ["Accept": "application/octet-stream"])
@@ -153,7 +153,7 @@ import Testing
         }
     }
 
-    @Test func `HEAD has the fields of GET and no body`() async throws {
+    @Test func `HEAD returns the headers of GET and no body`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.value(.of("k", Array("v".utf8))))
             let (get, head) = (try await http("GET", "/kv/k"), try await http("HEAD", "/kv/k"))
@@ -167,7 +167,7 @@ import Testing
     }
 
     /// Each form is a separate representation, with its own strong ETag.
-    @Test func `a known version is not sent again in the same form`() async throws {
+    @Test func `a matching ETag returns 304 only for the same representation`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.value(.of("k", Array("v".utf8))))
             let raw = ["Accept": "application/octet-stream"]
@@ -186,7 +186,7 @@ import Testing
         }
     }
 
-    @Test func `a weak tag that can't match is explained`() async throws {
+    @Test func `a weak ETag that cannot match is explained`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.conditionFailed(current: .one))
             let weak = try await http("PUT", "/kv/k", ["If-Match": "W/\"3.2.17\""], body: "v")
@@ -196,7 +196,7 @@ import Testing
         }
     }
 
-    @Test func `a local read shows what this node holds`() async throws {
+    @Test func `a local read returns this node's own record`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.script.withLock { $0.localRecord = .of("k", Array("old".utf8)) }
             #expect(try await http("GET", "/kv/k?consistency=local&node=worker1").body.contains("old"))
@@ -217,18 +217,18 @@ import Testing
         (Outcome.absent, 404, "not_found"),
         (.conditionFailed(current: .two), 412, "condition_failed"),
         (.conditionFailed(current: nil), 412, "condition_failed"),
-        (.refused(.noQuorum(reachable: 1, required: 2)), 503, "no_quorum"),
-        (.refused(.timeout), 503, "timeout"),
-        (.refused(.electing), 503, "electing"),
-        (.refused(.notLeader(leader: nil)), 503, "not_leader"),
-        (.refused(.overloaded), 503, "overloaded"),
-        (.refused(.failed), 503, "storage_failed"),
-        (.refused(.full), 507, "disk_full"),
+        (.rejected(.noQuorum(reachable: 1, required: 2)), 503, "no_quorum"),
+        (.rejected(.timeout), 503, "timeout"),
+        (.rejected(.electing), 503, "electing"),
+        (.rejected(.notLeader(leader: nil)), 503, "not_leader"),
+        (.rejected(.overloaded), 503, "overloaded"),
+        (.rejected(.failed), 503, "storage_failed"),
+        (.rejected(.full), 507, "disk_full"),
         (.notANumber(current: .one), 409, "not_a_number"),
         (.unknown(acked: 1, required: 2), 504, "outcome_unknown"),
         (.passed, 500, "internal"),
     ])
-    func `outcomes become problems`(outcome: Outcome, status: Int, code: String) async throws {
+    func `failed outcomes map to problem responses`(outcome: Outcome, status: Int, code: String) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(outcome)
             let response = try await http("PUT", "/kv/a", ["X-Request-Id": "mine-1"], body: "1")

@@ -11,7 +11,7 @@ import Testing
     private static let new = Array("new".utf8)
     private static let written = Outcome.written(.two, acks: 2, required: 2, value: nil)
 
-    @Test func `the expiry is that of the value that is replaced, and of no other`() async throws {
+    @Test func `keep_ttl keeps the expiry of the value that is actually replaced`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             let later = Record(key: .of("a"), version: .two, value: [1], expiresAt: 9_000)
             node.script.withLock {
@@ -50,7 +50,7 @@ import Testing
         }
     }
 
-    @Test func `an unknown outcome is told, and not tried again`() async throws {
+    @Test func `an unknown outcome is reported and not retried`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.script.withLock { $0.first = [.value(.of("a", [1])), .unknown(acked: 1, required: 2)] }
             #expect(try await http.json("PUT", "/kv/a", Self.body).status == 504)
@@ -58,7 +58,7 @@ import Testing
         }
     }
 
-    @Test func `a lifetime and the one before exclude each other`() async throws {
+    @Test func `ttl and keep_ttl are mutually exclusive`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             let both = try await http.json("PUT", "/kv/a", #"{"value":"v","keep_ttl":true,"ttl":5}"#)
             #expect(both.status == 400 && both.body.contains("mutually exclusive"))
@@ -71,7 +71,7 @@ import Testing
         }
     }
 
-    @Test func `a traced write names who was asked, and who decided`() async throws {
+    @Test func `a traced write reports the receiving node and the leader`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(Self.written)
             let response = try await http.json("PUT", "/kv/a?trace=true", #"{"value":"v"}"#)

@@ -4,14 +4,14 @@ import Testing
 
 @Suite struct KitTests {
     @Test(arguments: ["", "f", "fo", "foo", "foob", "fooba", "foobar"])
-    func `base64 reads what it writes`(text: String) {
+    func `base64 round-trips`(text: String) {
         let bytes = Array(text.utf8)
         #expect(Base64.decode(Base64.encode(bytes)) == bytes)
         #expect(Base64.decodeURLSafe(Base64.encodeURLSafe(bytes)) == bytes)
     }
 
     @Test(arguments: ["=", "Zg=", "Zg", "Zh==", "Z g=", "Zg==Zg==", "====", "Zg-_"])
-    func `base64 takes nothing else`(text: String) {
+    func `invalid base64 is rejected`(text: String) {
         #expect(Base64.decode(Array(text.utf8)) == nil)
     }
 
@@ -61,7 +61,7 @@ import Testing
         }
     }
 
-    @Test func `any bytes end in a value or an error`() {
+    @Test func `scanning arbitrary bytes yields a value or an error`() {
         var generator = SystemRandomNumberGenerator()
         let alphabet = Array("{}[]\",:\\u0dtrue-1.e \u{FF}".utf8)
         for _ in 0..<20_000 {

@@ -14,7 +14,7 @@ import Testing
         "GET /kv/k HTTP/1.1\r\nHost: x\r\n\(raw)\(fields)\r\n"
     }
 
-    @Test func `an answer arrives as a whole before its connection ends`() async throws {
+    @Test func `a response arrives completely before its connection closes`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.value(.of("k", LongResponseTests.long)))
             let bytes = try await http.connected(receiveBuffer: 65_536) { connection in
@@ -36,7 +36,7 @@ import Testing
         }
     }
 
-    @Test func `a client that has ended its side gets its answers`() async throws {
+    @Test func `a client that has half-closed its connection gets its responses`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.value(.of("k", LongResponseTests.long)))
             node.holdResponses()
@@ -50,7 +50,7 @@ import Testing
         }
     }
 
-    @Test func `what is no HTTP behind a request does not cut its answer off`() async throws {
+    @Test func `invalid HTTP after a request does not truncate its response`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.value(.of("k", LongResponseTests.long)))
             let bytes = try await http.connected(receiveBuffer: 65_536) { connection in
@@ -65,7 +65,7 @@ import Testing
         }
     }
 
-    @Test func `a slow client gets all of a long answer`() async throws {
+    @Test func `a slow client gets all of a long response`() async throws {
         try await withServer(limits: HTTPServerLimits(idleTimeout: .milliseconds(500))) {
             (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.value(.of("k", LongResponseTests.long + LongResponseTests.long)))
@@ -80,7 +80,7 @@ import Testing
     }
 
     /// The server allows one connection, so the second client gets a response once the first has been disconnected.
-    @Test func `a client that takes nothing of its answer loses its connection`() async throws {
+    @Test func `a client that stops reading its response is disconnected`() async throws {
         let limits = HTTPServerLimits(idleTimeout: .milliseconds(300), maximumConnections: 1)
         try await withServer(limits: limits) { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.value(.of("k", LongResponseTests.long)))
@@ -94,7 +94,7 @@ import Testing
         }
     }
 
-    @Test func `requests wait while their answers are left lying`() async throws {
+    @Test func `pipelined requests wait while earlier responses are unread`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             let (count, length) = (100, 1 << 20)
             node.respond(.value(.of("k", [UInt8](repeating: UInt8(ascii: "v"), count: length))))

@@ -38,7 +38,7 @@ import Testing
         }
     }
 
-    @Test func `bytes that are no text are cut anywhere, and previews have a limit`() async throws {
+    @Test func `binary previews are cut at any byte, and the preview length is limited`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.script.withLock { ($0.keys, $0.listedValue) = ([.of("a")], [UInt8](repeating: 0x80, count: 9)) }
             #expect(try await http("GET", "/keys?preview=3").body.contains(#""value":"gICA","encoding":"base64""#))
@@ -47,7 +47,7 @@ import Testing
         }
     }
 
-    @Test func `a page of previews holds more keys than one of their values`() async throws {
+    @Test func `a page of previews holds more keys than a page of full values`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.script.withLock {
                 ($0.keys, $0.listedValue) = ((0..<9).map { .of("\($0)") }, [UInt8](repeating: 0x61, count: 1 << 20))
@@ -57,7 +57,7 @@ import Testing
         }
     }
 
-    @Test func `everybody has all rights where there are no tokens`() async throws {
+    @Test func `every client has all permissions if there are no tokens`() async throws {
         try await withServer { (http: RawHTTP, _: ScriptedNode) async throws in
             #expect(try await http("GET", "/whoami").body == #"{"name":"","prefix":"","rights":"admin"}"# + "\n")
         }
@@ -76,7 +76,7 @@ import Testing
         }
     }
 
-    @Test func `partitions without an answer are named`() async throws {
+    @Test func `partitions that do not respond are listed as incomplete`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.script.withLock { $0.incomplete = [PartitionID(9), PartitionID(4)] }
             #expect(try await http("GET", "/keys").status == 503)
@@ -86,7 +86,7 @@ import Testing
         }
     }
 
-    @Test func `a batch adds to numbers`() async throws {
+    @Test func `a batch supports increments`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.written(.one, acks: 2, required: 2, value: 7))
             let response = try await http.json(
@@ -102,13 +102,13 @@ import Testing
                 #"{"op":"put","key":"a","value":"1","by":1}"#, #"{"op":"increment","key":"a","value":"1"}"#,
                 #"{"op":"increment","key":"a","by":"1"}"#,
             ] {
-                let refused = try await http.json("POST", "/batch", #"{"operations":[\#(wrong)]}"#)
-                #expect(refused.status == 400, "\(wrong)")
+                let rejected = try await http.json("POST", "/batch", #"{"operations":[\#(wrong)]}"#)
+                #expect(rejected.status == 400, "\(wrong)")
             }
         }
     }
 
-    @Test func `a batch answers each operation`() async throws {
+    @Test func `a batch returns a result for each operation`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.written(.one, acks: 2, required: 2, value: nil))
             let response = try await http.json(
@@ -166,7 +166,7 @@ import Testing
         }
     }
 
-    @Test func `health, readiness and version tell how the node is`() async throws {
+    @Test func `health, readiness and version report the node's state`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             #expect(try await http("GET", "/health").body.contains(#""verdict":"ok""#))
             #expect(try await http("GET", "/version").body == #"{"protocol":1,"version":"0.5.0"}"# + "\n")
@@ -183,7 +183,7 @@ import Testing
         }
     }
 
-    @Test func `metrics are Prometheus text with closed labels`() async throws {
+    @Test func `metrics are Prometheus text with a fixed set of labels`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             _ = try await http("GET", "/kv/secret-key")
             // The server counts a request after it has sent the response.
@@ -200,7 +200,7 @@ import Testing
         }
     }
 
-    @Test func `an address in use is named`() async throws {
+    @Test func `an address in use is reported as an error`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             let second = NodeHTTPServer(
                 service: node, host: "127.0.0.1", port: http.port,

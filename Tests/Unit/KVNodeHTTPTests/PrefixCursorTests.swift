@@ -5,7 +5,7 @@ import Synchronization
 import Testing
 
 @Suite struct PrefixCursorTests {
-    @Test func `the cursor of a prefix delete carries its pass`() async throws {
+    @Test func `the cursor of a prefix delete records which pass is in progress`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             // The first pass on full disks, after the key "a"; then the start of the final pass; then an unknown pass.
             #expect(try await http("DELETE", "/keys?all=true&timeout=60000&cursor=AAFh").body.contains("null"))

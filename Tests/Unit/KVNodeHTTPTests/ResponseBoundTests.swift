@@ -17,7 +17,7 @@ import Testing
         return results.compactMap { $0[member] as? Member }
     }
 
-    @Test func `a batch refuses the gets whose values have no room`() async throws {
+    @Test func `a batch rejects the gets whose values exceed the response limit`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.value(.of("k", [UInt8](repeating: 65, count: 1 << 20))))
             let items = (0..<200).map { #"{"op":"get","key":"k\#($0)"}"# }.joined(separator: ",")
@@ -32,7 +32,7 @@ import Testing
         }
     }
 
-    @Test func `one value that is longer than the room is given`() async throws {
+    @Test func `a single value larger than the response limit is returned`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.value(.of("k", [UInt8](repeating: 65, count: 5 << 20))))
             let response = try await http.json(
@@ -42,7 +42,7 @@ import Testing
         }
     }
 
-    @Test func `writes of a batch need no room`() async throws {
+    @Test func `writes in a batch do not count toward the response limit`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.written(.one, acks: 2, required: 2, value: nil))
             let items = (0..<1_000).map { #"{"op":"put","key":"k\#($0)","value":"v"}"# }.joined(separator: ",")
@@ -70,7 +70,7 @@ import Testing
         }
     }
 
-    @Test func `a page over deleted keys goes on where it ended`() async throws {
+    @Test func `a listing continues past pages that contain only deleted keys`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.script.withLock {
                 $0.keys = [.of("z")]
@@ -82,7 +82,7 @@ import Testing
         }
     }
 
-    @Test func `the configured longest body holds for every request`() async throws {
+    @Test func `the configured body limit applies to every request`() async throws {
         try await withServer(maximumBodyLength: 4_096) { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.written(.one, acks: 2, required: 2, value: nil))
             let (short, long) = (String(repeating: "v", count: 4_000), String(repeating: "v", count: 4_200))

@@ -21,7 +21,7 @@ import Testing
         node.operations.map { if case .transaction(let transaction) = $0 { transaction.readLimit } else { 0 } }
     }
 
-    @Test func `a slow reader holds its share until it disconnects`() async throws {
+    @Test func `a slow reader holds its share of the budget until it disconnects`() async throws {
         try await withServer(limits: limits(1 << 20)) { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(value(8 << 20))
             let request = "GET /kv/k HTTP/1.1\r\nHost: x\r\nAccept: application/octet-stream\r\n\r\n"
@@ -63,7 +63,7 @@ import Testing
         for expected in cases {
             try await withServer(limits: limits(expected.budget)) { (http: RawHTTP, node: ScriptedNode) async throws in
                 node.script.withLock { $0.level = expected.level }
-                node.respond(.refused(.tooLarge))
+                node.respond(.rejected(.tooLarge))
                 let response = try await http.json("POST", "/txn", Self.mixed)
                 #expect(response.status == expected.status && response.body.contains("not_applied"))
                 #expect(readLimits(node) == expected.limits)

@@ -12,7 +12,7 @@ import Testing
         #"{"index":\#(index),\#(leader)"op":"put","key":"a","status":200,"version":"3.2.17","acks":2,"required":2}"#
     }
 
-    @Test func `results that arrive together are one line, and name only another node as the leader`() async throws {
+    @Test func `results that arrive together share a line, and name the leader only if it is remote`() async throws {
         try await withServer { (http: RawHTTP, node) async throws in
             node.respond(written)
             for (leader, field) in [("worker1", ""), ("worker2", #""leader":"worker2","#)] {
@@ -29,7 +29,7 @@ import Testing
         }
     }
 
-    @Test func `a stalled operation holds back no other, and the connection stays usable`() async throws {
+    @Test func `a stalled operation delays no other, and the connection stays usable`() async throws {
         try await withServer { (http: RawHTTP, node) async throws in
             node.script.withLock { ($0.outcome, $0.leader, $0.isHolding) = (written, "worker1", true) }
             let head = "HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
@@ -68,7 +68,7 @@ import Testing
         }
     }
 
-    @Test func `a timeout is the only parameter that needs no parsing`() async throws {
+    @Test func `a query with only a timeout is validated and applied`() async throws {
         try await withServer { (http: RawHTTP, node) async throws in
             for (query, status) in [("timeout=60000", 404), ("timeout=007", 404), ("timeout=60001", 400)] {
                 #expect(try await http("GET", "/kv/a?" + query).status == status)

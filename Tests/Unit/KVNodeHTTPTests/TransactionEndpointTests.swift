@@ -9,7 +9,7 @@ import Synchronization
 import Testing
 
 @Suite(.timeLimit(.minutes(2))) struct TransactionEndpointTests {
-    @Test func `what is written in JSON is asked and answered`() async throws {
+    @Test func `a JSON transaction is submitted and its results are returned`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(
                 .transacted(
@@ -51,11 +51,13 @@ import Testing
 
     @Test(arguments: [
         (Outcome.unknown(acked: 0, required: 2), 504, "outcome_unknown", "unknown"),
-        (.refused(.noQuorum(reachable: 1, required: 2)), 503, "no_quorum", "not_applied"),
-        (.refused(.full), 507, "disk_full", "not_applied"),
+        (.rejected(.noQuorum(reachable: 1, required: 2)), 503, "no_quorum", "not_applied"),
+        (.rejected(.full), 507, "disk_full", "not_applied"),
         (.notANumber(current: .one), 409, "not_a_number", "not_applied"),
     ])
-    func `failures are those of any write`(outcome: Outcome, status: Int, code: String, what: String) async throws {
+    func `a transaction fails with the same errors as any write`(
+        outcome: Outcome, status: Int, code: String, what: String
+    ) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(outcome)
             let response = try await http.json("POST", "/txn", #"{"then":[{"op":"increment","key":"a"}]}"#)
@@ -81,7 +83,9 @@ import Testing
             "transaction_too_large"
         ),
     ])
-    func `what can't be done does nothing, and says why`(body: String, status: Int, code: String) async throws {
+    func `an invalid transaction is rejected with a reason and has no effect`(body: String, status: Int, code: String)
+        async throws
+    {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             let response = try await http.json("POST", "/txn", body)
             #expect(
@@ -91,18 +95,18 @@ import Testing
         }
     }
 
-    @Test func `the configured longest body holds, and who is no number is named`() async throws {
+    @Test func `the configured body limit applies, and a key with a non-numeric value is reported`() async throws {
         try await withServer(maximumBodyLength: 4_096) { (http: RawHTTP, node: ScriptedNode) async throws in
             let value = String(repeating: "v", count: 4_096)
             let long = try await http.json("POST", "/txn", #"{"then":[{"op":"put","key":"a","value":"\#(value)"}]}"#)
             #expect(long.status == 413 && long.body.contains("body_too_large") && node.operations.isEmpty)
             node.respond(.notANumber(current: .one))
-            let refused = try await http.json("POST", "/txn", #"{"then":[{"op":"increment","key":"{a}n"}]}"#)
-            #expect(refused.status == 409 && refused.body.contains(#"\"{a}n\""#), "\(refused.body)")
+            let rejected = try await http.json("POST", "/txn", #"{"then":[{"op":"increment","key":"{a}n"}]}"#)
+            #expect(rejected.status == 409 && rejected.body.contains(#"\"{a}n\""#), "\(rejected.body)")
         }
     }
 
-    @Test func `nothing to do is done`() async throws {
+    @Test func `an empty transaction commits`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             let response = try await http.json("POST", "/txn", "{}")
             #expect(response.status == 200 && response.body == #"{"committed":true,"results":[]}"# + "\n")
@@ -110,7 +114,7 @@ import Testing
         }
     }
 
-    @Test func `a cluster that is being upgraded has none`() async throws {
+    @Test func `transactions are rejected until the upgrade is finished`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.script.withLock { $0.level = ClusterLevel.transactions - 1 }
             let response = try await http.json("POST", "/txn", #"{"then":[{"op":"get","key":"a"}]}"#)
@@ -120,7 +124,7 @@ import Testing
         }
     }
 
-    @Test func `a watch says what was changed together`() async throws {
+    @Test func `a watch identifies the changes of one transaction`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             let change = ChosenChange(key: .of("a"), record: .of("a", [49]), transaction: .one)
             node.script.withLock { script in

@@ -35,7 +35,9 @@ import Testing
         ("/batch", #"{"operations":[{"op":"delete","key":"b"},{"op":"increment","key":"a","ttl":60}]}"#),
         ("/txn", #"{"else":[{"op":"increment","key":"a","ttl":60}]}"#),
     ])
-    func `an increment with a ttl waits for the upgrade`(_ target: String, _ body: String) async throws {
+    func `an increment with a ttl is rejected until the upgrade is finished`(_ target: String, _ body: String)
+        async throws
+    {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.script.withLock { $0.level = ClusterLevel.expiringIncrements - 1 }
             let response = try await http.json("POST", target, body)

@@ -18,7 +18,7 @@ import Testing
         )
     }
 
-    @Test func `changes are events, and ids say how far a client has heard`() async throws {
+    @Test func `changes are sent as events whose IDs let a client resume`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             let (first, second) = (try Self.cursor(1), try Self.cursor(2))
             node.script.withLock {
@@ -56,7 +56,7 @@ import Testing
         }
     }
 
-    @Test(arguments: ["1.1", "1.0"]) func `the shortcut sends the same bytes as the stream's task`(version: String)
+    @Test(arguments: ["1.1", "1.0"]) func `the fast path sends the same bytes as the stream's task`(version: String)
         async throws
     {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
@@ -80,7 +80,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `a stream without memory for a large change ends before it`(hasMemory: Bool) async throws {
+    func `a stream closes before a large change for which there is no memory`(hasMemory: Bool) async throws {
         var limits = HTTPServerLimits()
         if !hasMemory { limits.maximumResponseBytes = 0 }
         try await withServer(limits: limits) { (http: RawHTTP, node: ScriptedNode) async throws in
@@ -101,7 +101,7 @@ import Testing
         }
     }
 
-    @Test(arguments: ["7", "!", "AQcAAAAAAAAAAQ"]) func `an id that no watch has given is refused`(id: String)
+    @Test(arguments: ["7", "!", "AQcAAAAAAAAAAQ"]) func `an invalid event ID is rejected`(id: String)
         async throws
     {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in

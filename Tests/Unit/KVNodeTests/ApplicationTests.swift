@@ -20,15 +20,15 @@ import Testing
         let (node, leader) = (try SteppedCore(members: [2]), NodeID(2))
         node.core.turn([.peer(.connected(leader))])
         var events: [String] = []
-        node.core.calls.call(
+        node.core.applicationCalls.call(
             SteppedCore.partition, [1], timeout: 1_000, completion: { events.append("\($0)") },
             onLeaderLoss: { events.append("lost") })
-        if ending == .shutdown { node.core.turn([.peer(.received(from: leader, [Notice.leaving.message]))]) }
+        if ending == .shutdown { node.core.turn([.peer(.received(from: leader, [PeerNotice.leaving.message]))]) }
         if ending == .timeout { node.skip(1_000) } else { node.core.turn([.peer(.disconnected(leader))]) }
         #expect(events == (ending == .crash ? ["lost", "unknown"] : ["unknown"]))
     }
 
-    @Test func `cancelling ends one job of a worker thread`() throws {
+    @Test func `cancellation affects only one job of a worker thread`() throws {
         let (gate, finished) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
         let worker = try ApplicationWorker(SteppedCore.partition, clock: .system) { _ in finished.signal() }
         defer { worker.stop() }

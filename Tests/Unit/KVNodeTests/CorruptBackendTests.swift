@@ -78,14 +78,14 @@ import Testing
         try await cluster.end(Array(members.dropFirst()))
     }
 
-    @Test func othersLeadAndStoreWhatItCannot() async throws {
+    @Test func otherNodesTakeOverLeadershipAndWritesFromACorruptNode() async throws {
         let (cluster, members) = try await corruption(3)
         try await eventually("others lead") { await members[0].node.status().leading == 0 }
         for index in 0..<16 { #expect(try await isWritten("key-\(index)", at: members[0].node)) }
         try await end(cluster, members)
     }
 
-    @Test func aloneItGivesOutWhatItHasAndAcknowledgesNothingMore() async throws {
+    @Test func aCorruptSingleNodeServesReadsAndRejectsWrites() async throws {
         let (cluster, members) = try await corruption(1)
         for index in 1..<16 {
             let result = await members[0].node.execute(.get(try Key("key-\(index)")), timeoutMilliseconds: 5_000)
@@ -94,7 +94,7 @@ import Testing
                 continue
             }
         }
-        #expect(try await put("new", at: members[0].node) == .refused(.failed))
+        #expect(try await put("new", at: members[0].node) == .rejected(.failed))
         try await end(cluster, members)
     }
 

@@ -51,7 +51,7 @@ import Testing
 
     /// No replica is intact, so nothing can be repaired. The leader's page lacks the partition, but that is not a
     /// reason to assume that another node is the leader.
-    @Test func `a leader that can't tell a corrupt record is still believed to lead`() async throws {
+    @Test func `a leader that cannot list a corrupt record is still considered the leader`() async throws {
         let cluster = try TestCluster(nodes: 4)
         let members = try await cluster.startSettled()
         try await put(members[0].node, "key")
@@ -93,7 +93,7 @@ import Testing
         for member in members {
             let report = await member.node.core.report()
             guard let node = report?.identity?.node else { continue }
-            ballots[node] = report?.leading.first { $0.partition == partition }?.ballot
+            ballots[node] = report?.ledPartitions.first { $0.partition == partition }?.ballot
         }
         return ballots
     }

@@ -17,8 +17,8 @@ import Testing
     @Test func `a write that the ballast cannot cover needs free space`() throws {
         let node = try SteppedCore()
         node.setFreeBytes(1 << 20)
-        #expect(node.outcome(of: .put("a", bytes: 600 << 10)) == .refused(.full))
-        #expect(node.outcome(of: .all(.put("a", bytes: 150 << 10), .put("b", bytes: 150 << 10))) == .refused(.full))
+        #expect(node.outcome(of: .put("a", bytes: 600 << 10)) == .rejected(.full))
+        #expect(node.outcome(of: .all(.put("a", bytes: 150 << 10), .put("b", bytes: 150 << 10))) == .rejected(.full))
         node.setFreeBytes(0)
         #expect(node.outcome(of: .put("a", bytes: 100 << 10))?.isApplied == true)
         node.setFreeBytes(2 << 20)
@@ -29,9 +29,9 @@ import Testing
         let node = try SteppedCore()
         node.storage.reusableBytes = 8 << 20
         node.setFreeBytes(500 << 10)
-        #expect(node.storage.freeSpace?.holds(600 << 10) == false)
+        #expect(node.storage.freeSpace?.hasSpace(600 << 10) == false)
         node.setFreeBytes(700 << 10)
-        #expect(node.storage.freeSpace?.holds(600 << 10) == true)
+        #expect(node.storage.freeSpace?.hasSpace(600 << 10) == true)
     }
 
     @Test func `a follower drops a value that does not fit, and reports its disk`() throws {
@@ -57,7 +57,7 @@ import Testing
         #expect(node.outcome(of: .delete(try Key("e"), .none))?.isApplied == true)
         #expect(hasty() == nil && fromApplication == nil)
         node.run(for: 1_000)
-        #expect(hasty() == .refused(.overloaded) && fromApplication == .refused(.overloaded) && patient() == nil)
+        #expect(hasty() == .rejected(.overloaded) && fromApplication == .rejected(.overloaded) && patient() == nil)
         #expect(node.core.checkInvariants() == [])
         node.flush()
         #expect(patient()?.isApplied == true)
@@ -74,7 +74,7 @@ import Testing
         #expect(node.outcome(of: .put("again", bytes: 1))?.isApplied == true)
     }
 
-    @Test func `a full write buffer accepts a little for each partition, and again after a flush`() throws {
+    @Test func `a full write buffer admits a small allowance per partition, renewed after a flush`() throws {
         var allowance = WriteAllowance(bufferLimit: 40 << 10, partitions: 2)
         let admitted = [(0, 20), (0, 6), (0, 6), (1, 6)].map { partition, kibibytes in
             allowance.take(.put("a", bytes: kibibytes << 10), in: PartitionID(UInt16(partition)))
@@ -85,7 +85,7 @@ import Testing
         for _ in 0..<2 {
             #expect(node.outcome(of: .put("a", bytes: 110 << 10))?.isApplied == true)
             #expect(node.outcome(of: .put("b", bytes: 30 << 10))?.isApplied == true)
-            #expect(node.outcome(of: .put("c", bytes: 30 << 10)) == .refused(.overloaded))
+            #expect(node.outcome(of: .put("c", bytes: 30 << 10)) == .rejected(.overloaded))
             #expect(node.makeHost().isFlushingBacklog)
             node.flush()
             #expect(!node.makeHost().isFlushingBacklog)
@@ -100,16 +100,16 @@ import Testing
         #expect(admitted == [true, false, true, true, true, true, false])
     }
 
-    @Test func `on a full disk, deletes pass a full write buffer`() throws {
+    @Test func `on a full disk, deletes are accepted despite a full write buffer`() throws {
         let node = try SteppedCore(overlayBytes: 100 << 10)
         let delete = Operation.delete(try Key("b"), .none)
         #expect(node.outcome(of: .put("a", bytes: 110 << 10))?.isApplied == true)
         #expect(node.outcome(of: .put("d", bytes: (50 << 10) - 512))?.isApplied == true)
         for _ in 0..<5 { #expect(node.outcome(of: .put("e", bytes: 2 << 10))?.isApplied == true) }
-        #expect(node.outcome(of: delete) == .refused(.overloaded))
+        #expect(node.outcome(of: delete) == .rejected(.overloaded))
         node.core.turn([.storage(Self.full)])
         #expect(!node.makeHost().isFlushingBacklog)
-        #expect(node.outcome(of: .put("c", bytes: 1)) == .refused(.full))
+        #expect(node.outcome(of: .put("c", bytes: 1)) == .rejected(.full))
         #expect(node.outcome(of: delete)?.isApplied == true)
     }
 
@@ -123,24 +123,24 @@ import Testing
             node.run()
             return outcome?.isApplied
         }
-        #expect(host.acceptsReclaimNotes == (level == 9))
+        #expect(host.acceptsReclaimNotesWhenFull == (level == 9))
         #expect(isApplied(.all(.delete(try Key("{db}0/a"), .none), note)) == (level == 9))
         #expect(isApplied(.all(note, .put("{db}0/a", bytes: 1))) == false)
         #expect(isApplied(.all(.put("{db}!r/2", bytes: 2_000))) == false)
-        #expect(node.outcome(of: .all(note)) == .refused(.full))
+        #expect(node.outcome(of: .all(note)) == .rejected(.full))
     }
 
     @Test(arguments: [8, 9]) func `a full disk accepts a limited number of pauses from clients`(level: Int) throws {
         let node = try SteppedCore(level: level)
         node.core.turn([.storage(Self.full)])
         for (key, bytes) in [("{db}!root", 65), ("{db}!r/1", 1), ("{db}!root/probe", 1), ("db}!root", 1)] {
-            #expect(node.outcome(of: .put(key, bytes: bytes)) == .refused(.full))
+            #expect(node.outcome(of: .put(key, bytes: bytes)) == .rejected(.full))
         }
         let accepted = (0..<300).count { node.outcome(of: .put("{db\($0)}!root", bytes: 32))?.isApplied == true }
         #expect(accepted == (level == 9 ? DiskState.maximumPauseNotes : 0))
     }
 
-    @Test func `a follower that takes only deletes also takes reclaim notes`() throws {
+    @Test func `a follower that accepts only deletes also accepts reclaim notes`() throws {
         let node = try SteppedCore()
         node.setFreeBytes(0)
         for (name, bytes) in [("a", 100 << 10), ("b", 200 << 10)] {
@@ -162,10 +162,10 @@ import Testing
     private func takes(_ message: Message, _ node: SteppedCore, runsJournal: Bool = true) throws -> Bool {
         let epoch = try #require(node.core.replicas[SteppedCore.partition]).machine.state.membership.epoch
         let header = Header(epoch: epoch, ballot: Ballot(counter: 4, node: NodeID(2)), purgeEpoch: 0)
-        let dropped = node.core.inbox.dropped
+        let dropped = node.core.inbox.droppedCount
         node.core.inbox.receive(message, header, in: SteppedCore.partition, from: NodeID(2))
         if runsJournal { node.run() }
-        return node.core.inbox.dropped == dropped
+        return node.core.inbox.droppedCount == dropped
     }
 
     private func write(_ name: String, bytes: Int, leader: UInt32 = 2) throws -> KeyRecord {
@@ -180,7 +180,11 @@ import Testing
         let register = Message.register(
             Register(version: listed.record.version, entries: [Register.Entry(expected: [], writes: [listed])]))
         #expect(try [takes(value, node), takes(register, node)] == [false, false])
-        if isPeerLost { node.core.turn([.peer(.disconnected(NodeID(3)))]) } else { node.core.disk.noteFull(NodeID(3)) }
+        if isPeerLost {
+            node.core.turn([.peer(.disconnected(NodeID(3)))])
+        } else {
+            node.core.disk.recordFullPeer(NodeID(3))
+        }
         #expect(try !takes(.copyAll(round: 1, [write("c", bytes: 300 << 10)]), node))
         #expect(try [takes(value, node), takes(register, node)] == [true, true])
     }
@@ -203,11 +207,11 @@ import Testing
     /// Stores transaction records as if they had arrived before the disk was full.
     private func begun(_ register: Register, in partitions: ClosedRange<UInt16>, on node: SteppedCore) {
         for partition in partitions { node.storage.save(PartitionID(partition), register) }
-        node.storage.unflushedBytesBeforeFull = node.storage.view.journalBytes
+        node.storage.unflushedBytesBeforeFull = node.storage.view.unflushedJournalBytes
         node.run()
     }
 
-    @Test func `a full disk takes no more values than its reserve holds, whichever file has room`() throws {
+    @Test func `a full disk accepts no more values than its reserve holds, whichever file has space`() throws {
         let node = try fullFollower()
         for _ in 0..<2 {
             node.storage.journal.changeSpares(.add)
@@ -216,12 +220,14 @@ import Testing
         let value = try write("a", bytes: 8 << 20)
         for _ in 0..<2 { node.storage.put(SteppedCore.partition, value.key, value.record, replacing: nil) }
         node.run()
-        #expect(node.storage.journal.metrics.reserveSpace ?? 0 > 55 << 20)
+        #expect(node.storage.journal.metrics.remainingReserveBytes ?? 0 > 55 << 20)
         #expect(node.storage.freeSpace.map { $0.journalBytesForValues >> 20 } == 39)
     }
 
     /// The reserve offers values 56 MiB minus a header, so six values of 8 MiB fit and seven do not.
-    @Test(arguments: [1, 2] as [UInt32]) func `the reserve goes to begun transactions first`(leader: UInt32) throws {
+    @Test(arguments: [1, 2] as [UInt32]) func `transactions in progress have priority for the reserve`(leader: UInt32)
+        throws
+    {
         let node = try fullFollower()
         node.core.turn([.peer(.disconnected(NodeID(3)))])
         for _ in 0..<2 {
@@ -231,7 +237,7 @@ import Testing
         let (large, elsewhere) = (try write("a", bytes: 8 << 20), try write("b", bytes: 8 << 20, leader: leader))
         let membership = Membership(initial: [1, 2, 3].map { NodeID($0) })
         func accepts(_ message: Message) -> Bool {
-            node.core.disk.storesDespiteFullDisk(for: message, in: SteppedCore.partition, membership: membership)
+            node.core.disk.mustStoreDespiteFullDisk(for: message, in: SteppedCore.partition, membership: membership)
         }
         func begin(_ write: KeyRecord, in partitions: ClosedRange<UInt16>) {
             begun(register(write), in: partitions, on: node)
@@ -270,7 +276,7 @@ import Testing
         let leader = try SteppedCore()
         leader.setFreeBytes(16 << 20)
         leader.fillUnnoticed()
-        #expect(leader.outcome(of: .put("b", bytes: 3 << 20)) == .refused(.full))
+        #expect(leader.outcome(of: .put("b", bytes: 3 << 20)) == .rejected(.full))
     }
 }
 

@@ -35,7 +35,7 @@ import Testing
         for _ in 0..<DurabilityGate.maximumHeld { hold(1) }
         hold(2)
         hold(3, isDroppable: false)
-        #expect(gate.dropped == 1)
+        #expect(gate.droppedCount == 1)
         #expect(release(upTo: 3).suffix(2) == [1, 3])
     }
 }

@@ -68,19 +68,19 @@ import Testing
         try storage.stop()
     }
 
-    @Test func `who waits for the disk is let go when the node stops`() async throws {
+    @Test func `durability waiters are released when the node stops`() async throws {
         try await withCore { core, _ in
             let responses = Responses()
             core.turn([.whenDurable { isDurable in responses.all.withLock { $0.append(isDurable) } }])
             #expect(responses.all.withLock { $0 } == [])
-            core.turn([.stopWaiting])
+            core.turn([.cancelDurabilityWaits])
             #expect(responses.all.withLock { $0 } == [false])
             core.turn([.whenDurable { isDurable in responses.all.withLock { $0.append(isDurable) } }])
             #expect(responses.all.withLock { $0 } == [false, false])
         }
     }
 
-    @Test func `a disk that does not sync is told of, and its end`() async throws {
+    @Test func `a stalled disk sync and its recovery are logged`() async throws {
         let lines = Lines.Kept()
         try await withCore(logger: Logger(label: "a") { _ in Lines(kept: lines) }) { core, storage in
             try await eventually("the log tells of the disk") {

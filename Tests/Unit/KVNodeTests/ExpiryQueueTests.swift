@@ -8,12 +8,12 @@ import Testing
 
     private func store(_ name: String, expiresAt: UInt64, value: [UInt8]? = []) {
         let key = Key(unchecked: Array(name.utf8))
-        queue.stored(key, Record(key: key, version: .zero, value: value, expiresAt: expiresAt))
+        queue.update(key, Record(key: key, version: .zero, value: value, expiresAt: expiresAt))
     }
 
     private func expired(at time: UInt64) -> [String] {
         var names: [String] = []
-        while let slot = queue.next(at: time, limit: 100) {
+        while let slot = queue.takeExpired(at: time, limit: 100) {
             names += slot.map { String(decoding: $0.key.bytes, as: UTF8.self) }
         }
         return names
@@ -29,7 +29,7 @@ import Testing
 
     @Test func keysThatExpireTogetherAreReturnedInBatches() {
         for name in ["a", "b", "c", "d", "e", "f"] { store(name, expiresAt: 500) }
-        #expect(queue.next(at: 1_000, limit: 2)?.count == 2)
+        #expect(queue.takeExpired(at: 1_000, limit: 2)?.count == 2)
         store("c", expiresAt: 500, value: nil)
         store("d", expiresAt: 900_000)
         store("e", expiresAt: 500)
@@ -43,7 +43,7 @@ import Testing
         for round in 1...50 {
             for number in round...500 {
                 let key = Key(unchecked: Array("\(number)".utf8))
-                large.stored(key, Record(key: key, version: .zero, value: [], expiresAt: UInt64(round) * 1_000))
+                large.update(key, Record(key: key, version: .zero, value: [], expiresAt: UInt64(round) * 1_000))
             }
         }
         let reserved: Int = large.slots.values.reduce(0) { $0 + $1.capacity }

@@ -62,7 +62,7 @@ import Testing
         try await eventually("the probe returns") { probe.pendingMilliseconds == 0 }
     }
 
-    @Test func quarantineReachesStatusAndController() async throws {
+    @Test func quarantineIsReportedInTheStatusAndToTheController() async throws {
         let cluster = try TestCluster(nodes: 1)
         let members = try await start(cluster)
         _ = await members[0].node.core.perform { core in
@@ -134,10 +134,10 @@ import Testing
 
     @Test func partitionIsOverdueUntilItsLeaderResponds() {
         var unfollowed = UnfollowedPartitions()
-        unfollowed.failed([1, 2], now: 1_000)
-        unfollowed.failed([1, 2, 3], now: 2_000)
-        unfollowed.followed([1])
-        #expect(unfollowed.overdue(now: 3_999).isEmpty)
-        #expect(unfollowed.overdue(now: 4_000) == [2])
+        unfollowed.markUnfollowed([1, 2], now: 1_000)
+        unfollowed.markUnfollowed([1, 2, 3], now: 2_000)
+        unfollowed.markFollowed([1])
+        #expect(unfollowed.timedOut(now: 3_999).isEmpty)
+        #expect(unfollowed.timedOut(now: 4_000) == [2])
     }
 }

@@ -19,7 +19,9 @@ import Testing
     private var read: Operation { .transaction(Transaction(tests: [], then: keys.map { .get($0) }, otherwise: [])) }
 
     private func runReads() {
-        repeat { node.storage.prefetcher.collect() } while node.storage.prefetcher.pool?.run(at: 0) == true
+        repeat {
+            node.storage.prefetcher.collectCompletedReads()
+        } while node.storage.prefetcher.pool?.runQueuedRead(at: 0) == true
         node.skip(20)
     }
 
@@ -32,28 +34,30 @@ import Testing
         let outcome = node.begin(read, timeout: 60_000)
         #expect(node.outcome(of: .put("{t}8", bytes: 4))?.isApplied == true)
         runReads()
-        #expect(node.storage.prefetcher.completedReads == 1_024 && outcome() == nil)
+        #expect(node.storage.prefetcher.completedReadCount == 1_024 && outcome() == nil)
         // This write follows its key's fetch.
         #expect(node.outcome(of: .put("{t}0", bytes: 2))?.isApplied == true)
         runReads()
         // Longer than the cache usually keeps a read, but no single read hangs.
         for _ in 0..<3 {
-            for _ in 0..<32 { node.storage.prefetcher.pool?.run(at: 0) }
-            node.storage.prefetcher.collect()
+            for _ in 0..<32 { node.storage.prefetcher.pool?.runQueuedRead(at: 0) }
+            node.storage.prefetcher.collectCompletedReads()
             node.run(for: 1_000)
         }
-        repeat { node.storage.prefetcher.collect() } while node.storage.prefetcher.pool?.run(at: 0) == true
+        repeat {
+            node.storage.prefetcher.collectCompletedReads()
+        } while node.storage.prefetcher.pool?.runQueuedRead(at: 0) == true
         try node.storage.backend.close()
         node.run()
         #expect(lengths(outcome()) == [2, 3, 4])
-        #expect(!node.storage.prefetcher.keepsReads)
+        #expect(!node.storage.prefetcher.keepsExpiredReads)
     }
 
-    @Test func `a transaction that times out makes room for the next`() {
+    @Test func `a transaction that times out frees capacity for the next`() {
         let (first, second) = (node.begin(read, timeout: 100), node.begin(read, timeout: 60_000))
         node.run(for: 200)
         for _ in 0..<6 { runReads() }
-        #expect(first() == .refused(.timeout) && lengths(second()) == [3])
+        #expect(first() == .rejected(.timeout) && lengths(second()) == [3])
         #expect(node.core.checkInvariants() == [])
     }
 }

@@ -40,7 +40,7 @@ import Testing
         #expect(report(at: 105_000)?.milliseconds == 5_000)
     }
 
-    @Test mutating func `a new backend does not inherit the times of the old one`() {
+    @Test mutating func `a new backend does not inherit the latencies of the old one`() {
         _ = report(at: 0)
         totals.reads.record(900)
         #expect(report(at: 5_000)?.read?.count == 1)

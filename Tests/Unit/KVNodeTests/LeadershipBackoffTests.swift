@@ -11,9 +11,9 @@ import Testing
     /// Returns the delay after an outage of three seconds.
     private mutating func flap(after uptime: UInt64 = 5_000, isClean: Bool = false) -> UInt64 {
         now += uptime
-        backoff.disconnected(peer, isClean: isClean, now: now)
+        backoff.recordDisconnection(peer, isClean: isClean, now: now)
         now += 3_000
-        return backoff.connected(peer, now: now)
+        return backoff.recordConnection(peer, now: now)
     }
 
     @Test mutating func delayDoublesUpToTheLimit() {

@@ -43,7 +43,7 @@ import Testing
         return done
     }
 
-    @Test(arguments: [3, 4]) func noOutcomeIsUnknownWhileNodesAreReplacedOneAfterTheOther(nodes: Int) async throws {
+    @Test(arguments: [3, 4]) func noOutcomeIsUnknownDuringARollingRestart(nodes: Int) async throws {
         let cluster = try TestCluster(nodes: nodes, failAfter: 10_000, replaceAfter: 60_000)
         var members = try await cluster.startSettled()
         let tally = Tally(members.map(\.node))
@@ -85,7 +85,7 @@ import Testing
     }
 
     /// There is no node to transfer leadership to, and none that could come back.
-    @Test func aNodeAloneStopsAtOnce() async throws {
+    @Test func aSingleNodeStopsImmediately() async throws {
         let cluster = try TestCluster(nodes: 1)
         let members = try cluster.startAll()
         let response = await members[0].node.execute(
@@ -96,7 +96,7 @@ import Testing
         #expect(ContinuousClock.now - begun < .seconds(5))
     }
 
-    @Test func theControllerHearsThatANodeStops() async throws {
+    @Test func theControllerIsNotifiedThatANodeIsStopping() async throws {
         let cluster = try TestCluster(nodes: 3)
         let members = try cluster.startAll()
         try await eventually("there is a map") { await members[0].node.status().isReady }

@@ -20,7 +20,7 @@ import Testing
     }
 
     /// The peer port is blocked on one machine, or in both directions.
-    @Test(arguments: [false, true]) func aNodeThatCanTalkToNobodyIsNotReady(isCutBothWays: Bool) async throws {
+    @Test(arguments: [false, true]) func anIsolatedNodeIsNotReady(isCutBothWays: Bool) async throws {
         let inwards = [Cut(from: 0, to: 2), Cut(from: 1, to: 2)]
         let outwards = [Cut(from: 2, to: 0), Cut(from: 2, to: 1)]
         let cluster = try TestCluster(nodes: 3, failAfter: 2_000, cuts: isCutBothWays ? inwards + outwards : inwards)
@@ -37,7 +37,7 @@ import Testing
     }
 
     /// Two of three nodes cannot reach each other, so the third forwards requests between them.
-    @Test func aLeaderBehindACutIsAskedOverAnotherNode() async throws {
+    @Test func requestsToAnUnreachableLeaderAreForwardedThroughAnotherNode() async throws {
         let cluster = try TestCluster(nodes: 3, cuts: [Cut(from: 0, to: 2), Cut(from: 2, to: 0)])
         let members = try cluster.startAll()
         try await eventually("every partition has a leader that the second node knows") {

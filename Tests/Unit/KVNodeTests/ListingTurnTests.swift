@@ -22,9 +22,9 @@ import Testing
             }
         }
         let request = { ListRequest(keysWith: [], after: $0, limit: 1_000) }
-        let first = try #require(node.core.reads.listNow(SteppedCore.partition, request(nil), liveAt: 0))
+        let first = try #require(node.core.reads.listBlocking(SteppedCore.partition, request(nil), liveAt: 0))
         let reach = try #require(first.reach)
-        let second = try #require(node.core.reads.listNow(SteppedCore.partition, request(reach), liveAt: 0))
+        let second = try #require(node.core.reads.listBlocking(SteppedCore.partition, request(reach), liveAt: 0))
         #expect(first.keys + second.keys == kept)
         #expect(second.reach == nil)
     }
@@ -36,12 +36,12 @@ import Testing
             let key = try Key("key\(number)")
             node.storage.put(SteppedCore.partition, key, Record(key: key, version: version, value: nil), replacing: nil)
         }
-        let page = node.core.reads.listNow(
+        let page = node.core.reads.listBlocking(
             SteppedCore.partition, ListRequest(keysWith: [], after: nil, limit: limit), liveAt: 0)
         #expect(try page?.reach == Key("key\(10_000 + KeyScan.maximumEntries(forLimit: limit))"))
     }
 
-    @Test func `slow pages are spread over turns, in order`() throws {
+    @Test func `slow pages are spread over event loop turns, in order`() throws {
         let node = try SteppedCore()
         #expect(node.outcome(of: .put("key", bytes: 1))?.isApplied == true)
         let finished = Mutex<[Int]>([])

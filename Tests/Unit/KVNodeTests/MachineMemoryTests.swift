@@ -40,6 +40,6 @@ import Testing
 
     @Test func `without groups the physical memory applies`() {
         #expect(MachineMemory.cgroupLimit { _ in nil } == nil)
-        #expect(MachineMemory.bytes ?? 0 > 64 << 20)
+        #expect(MachineMemory.limitBytes ?? 0 > 64 << 20)
     }
 }

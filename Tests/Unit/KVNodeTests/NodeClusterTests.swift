@@ -26,7 +26,7 @@ import Testing
         if case .written = result.outcome { true } else { false }
     }
 
-    @Test func whatOneNodeWritesEveryNodeReads() async throws {
+    @Test func aWriteThroughOneNodeIsReadableOnEveryNode() async throws {
         let cluster = try TestCluster()
         let members = try await cluster.startSettled()
         for index in 0..<40 {
@@ -49,7 +49,7 @@ import Testing
         try await cluster.end(members)
     }
 
-    @Test func aLeaderTellsHowAWriteWentThroughItsMembers() async throws {
+    @Test func aLeaderTracesAWriteAcrossItsMembers() async throws {
         let cluster = try TestCluster()
         let members = try await cluster.startSettled()
         let key = try Key("traced")
@@ -79,20 +79,20 @@ import Testing
         try await cluster.end(members)
     }
 
-    @Test func whoSaysThatItLeadsIsTheLeader() {
+    @Test func aReplicaThatClaimsLeadershipOverridesThePresumedLeader() {
         func replica(_ name: String, leads: Bool = false, _ state: ReplicasReply.Replica.State = .ok)
             -> ReplicasReply.Replica
         {
             ReplicasReply.Replica(node: name, isLeader: leads, state: state, record: nil)
         }
         let others = [replica("a"), replica("b", .unreachable)]
-        #expect(Node.leader(others + [replica("c", leads: true)], presumed: "a") == "c")
-        #expect(Node.leader(others, presumed: "a") == nil, "it says that it does not")
-        #expect(Node.leader(others, presumed: "b") == "b", "it may")
-        #expect(Node.leader(others, presumed: nil) == nil)
+        #expect(Node.leaderName(others + [replica("c", leads: true)], presumed: "a") == "c")
+        #expect(Node.leaderName(others, presumed: "a") == nil, "it says that it does not")
+        #expect(Node.leaderName(others, presumed: "b") == "b", "it may")
+        #expect(Node.leaderName(others, presumed: nil) == nil)
     }
 
-    @Test func theBytesThatAMemberSendsAnotherReceives() async throws {
+    @Test func peerTrafficIsCountedAsSentAndReceivedBytes() async throws {
         let cluster = try TestCluster()
         let members = try await cluster.startSettled()
         let value = String(repeating: "v", count: 10_000)
@@ -113,7 +113,7 @@ import Testing
         try await cluster.end(members)
     }
 
-    @Test func aNodeThatStoppedSaysThatItsListingsAreIncomplete() async throws {
+    @Test func aStoppedNodeReportsItsListingsAsIncomplete() async throws {
         let cluster = try TestCluster()
         let members = try await cluster.startSettled()
         try await cluster.stop(members[0])
@@ -127,7 +127,7 @@ import Testing
     }
 
     /// Whether or not its first records have reached the disk, the next process finds a valid directory.
-    @Test func aNodeThatIsToldToStopWhileItStartsStopsCleanly() async throws {
+    @Test func aNodeStoppedDuringStartupStopsCleanly() async throws {
         let cluster = try TestCluster()
         for _ in 0..<5 { try await cluster.stop(try cluster.start(0)) }
         let members = try await cluster.startSettled()
@@ -151,7 +151,7 @@ import Testing
             let page = await members[0].node.list(
                 ListRequest(prefix: Array("large".utf8), after: after, limit: 100, values: true, localOnly: false))
             #expect(page.incomplete.isEmpty)
-            #expect(page.entries.reduce(0) { $0 + ($1.record.value?.count ?? 0) } <= PageBounds.valueBytes)
+            #expect(page.entries.reduce(0) { $0 + ($1.record.value?.count ?? 0) } <= PageLimits.maximumValueBytes)
             seen += page.entries.map(\.key.description)
             pages += 1
             after = page.reach
@@ -161,7 +161,7 @@ import Testing
         try await cluster.end(members)
     }
 
-    @Test func aLostNodeIsReplacedAndNothingAcknowledgedIsLost() async throws {
+    @Test func aFailedNodeIsReplacedAndNoAcknowledgedWriteIsLost() async throws {
         let cluster = try TestCluster(failAfter: 4_000)
         var members = try await cluster.startSettled()
         for index in 0..<40 { _ = try await put(members[0].node, "key\(index)", "before") }
@@ -206,7 +206,7 @@ import Testing
         try await cluster.end(members)
     }
 
-    @Test func conditionsAreJudgedByTheNewestWrite() async throws {
+    @Test func conditionsAreEvaluatedAgainstTheLatestWrite() async throws {
         let cluster = try TestCluster()
         let members = try await cluster.startSettled()
         let key = try Key("counter")
@@ -233,7 +233,7 @@ import Testing
         try await cluster.end(members)
     }
 
-    @Test func withoutAQuorumAWriteIsRefusedAndNothingIsShown() async throws {
+    @Test func withoutAQuorumAWriteIsRejectedAndNeverBecomesVisible() async throws {
         let cluster = try TestCluster(nodes: 3)
         var members = try await cluster.startSettled()
         #expect(isWritten(try await put(members[0].node, "key", "old")))
@@ -249,7 +249,7 @@ import Testing
         let result = await members[0].node.execute(
             .put(try Key("key"), value: Array("new".utf8), expiresAt: 0, .none), timeoutMilliseconds: 2_000)
         switch result.outcome {
-        case .refused(.noQuorum(let reachable, let required)):
+        case .rejected(.noQuorum(let reachable, let required)):
             #expect(reachable == 1)
             #expect(required == 2)
         default: Issue.record("expected a refusal, got \(result.outcome)")
@@ -260,7 +260,7 @@ import Testing
     }
 
     /// A node that was never connected must count as down. The test above revealed this case on a slow machine.
-    @Test func aNodeThatWasDownBeforeThisOneStartedIsNotCountedOn() async throws {
+    @Test func aNodeThatWasDownBeforeThisOneStartedDoesNotCountTowardAQuorum() async throws {
         let cluster = try TestCluster(nodes: 3)
         let members = try await cluster.startSettled()
         #expect(isWritten(try await put(members[0].node, "key", "old")))
@@ -272,7 +272,7 @@ import Testing
         try await eventually("a write is refused instead of proposed") {
             let result = await first.node.execute(
                 .put(try Key("key"), value: [], expiresAt: 0, .none), timeoutMilliseconds: 300)
-            if case .refused(.noQuorum(reachable: 1, required: 2)) = result.outcome { return true }
+            if case .rejected(.noQuorum(reachable: 1, required: 2)) = result.outcome { return true }
             return false
         }
         try await cluster.end([first])

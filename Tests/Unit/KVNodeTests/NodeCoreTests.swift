@@ -121,7 +121,7 @@ import Testing
 
     /// Repairing all partitions concurrently would use memory for every partition of a large node, and fill the queues
     /// in which clients wait.
-    @Test func membersAreBroughtUpToDateInAFewPartitionsAtATime() throws {
+    @Test func membersAreRepairedInAFewPartitionsAtATime() throws {
         let (links, partitions) = (Yielding(), 2 * RepairLimiter.maximumRepairs)
         try withCore(links: links, partitions: partitions) { core, _, events in
             let membership = Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])
@@ -142,7 +142,7 @@ import Testing
     }
 
     /// The node that sent an operation here would otherwise wait until the timeout.
-    @Test func peersHearHowTheirOperationsEndedAlsoWhenTheNodeStops() throws {
+    @Test func peersReceiveTheOutcomesOfTheirOperationsEvenWhenTheNodeStops() throws {
         let (links, partition) = (Yielding(), PartitionID(0))
         try withCore(links: links) { core, _, events in
             func ask(_ id: UInt64) {
@@ -151,7 +151,7 @@ import Testing
                 core.turn([.peer(.received(from: NodeID(2), [.request(id: id, request)]))])
             }
             ask(7)
-            #expect(links.outcomes == [7: .refused(.notLeader(leader: nil))])
+            #expect(links.outcomes == [7: .rejected(.notLeader(leader: nil))])
             core.replicas.step(partition, .membership(Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])))
             while core.replicas[partition]?.machine.isLeading != true, core.context.storage.failure == nil {
                 core.turn(links.take() + events.take().map { .storage($0) })
@@ -166,21 +166,21 @@ import Testing
         }
     }
 
-    @Test func aPeerIsRefusedAnOutcomeThatItCouldNotParseOrReceive() {
+    @Test func anOutcomeThatAPeerCouldNotParseOrReceiveBecomesARejection() {
         let key = key(0, of: PartitionID(0))
         func sent(_ outcome: Outcome, of operation: KVReplication.Operation, isCongested: Bool = false) -> Outcome {
             PendingOperation(
                 partition: PartitionID(0), operation: operation, begunAt: 0, deadline: .max,
-                origin: .peer(NodeID(2), id: 1), stage: .atMachine
-            ).deliverable(outcome, level: 7, isCongested: isCongested)
+                origin: .peer(NodeID(2), id: 1), stage: .inStateMachine
+            ).outcomeForPeer(outcome, level: 7, isCongested: isCongested)
         }
         let large = Outcome.value(record(key, [UInt8](repeating: 1, count: 20_000)))
         #expect(sent(large, of: .get(key)) == large)
-        #expect(sent(large, of: .get(key), isCongested: true) == .refused(.overloaded))
+        #expect(sent(large, of: .get(key), isCongested: true) == .rejected(.overloaded))
         var transaction = Transaction(tests: [], then: [.get(key)], otherwise: [])
-        #expect(sent(.refused(.tooLarge), of: .transaction(transaction)) == .refused(.overloaded))
+        #expect(sent(.rejected(.tooLarge), of: .transaction(transaction)) == .rejected(.overloaded))
         transaction.readLimit = 1
-        #expect(sent(.refused(.tooLarge), of: .transaction(transaction)) == .refused(.tooLarge))
+        #expect(sent(.rejected(.tooLarge), of: .transaction(transaction)) == .rejected(.tooLarge))
     }
 
     @Test(arguments: [false, true]) func leadershipRequestOfAFlappingPeerIsDropped(isClean: Bool) throws {
@@ -188,7 +188,7 @@ import Testing
             let peer = NodeID(9)
             core.turn([.peer(.connected(NodeID(8)))])
             for _ in 0..<2 {
-                if isClean { core.turn([.peer(.received(from: peer, [Notice.leaving.message]))]) }
+                if isClean { core.turn([.peer(.received(from: peer, [PeerNotice.leaving.message]))]) }
                 core.turn([.peer(.disconnected(peer)), .peer(.connected(peer))])
             }
             let header = Header(epoch: 1, ballot: .zero, purgeEpoch: 0)
@@ -205,9 +205,9 @@ import Testing
             let key = key(0, of: PartitionID(0))
             let put = Operation.put(key, value: [1], expiresAt: 0, .none)
             for peer in [NodeID(2), NodeID(3)] { _ = core.peers.connect(peer, now: 0) }
-            core.disk.noteFull(NodeID(2))
+            core.disk.recordFullPeer(NodeID(2))
             #expect(core.disk.admit(put, in: PartitionID(0), membership: members) == .accept)
-            core.disk.noteFull(NodeID(3))
+            core.disk.recordFullPeer(NodeID(3))
             #expect(core.disk.admit(put, in: PartitionID(0), membership: members) == .full)
             #expect(core.disk.admit(.delete(key, .none), in: PartitionID(0), membership: members) == .accept)
         }
@@ -229,8 +229,8 @@ import Testing
             turn { core.replicas[partition]?.machine.isSynced != true }
             let (key, deadline) = (key(0, of: partition), core.context.now + 60_000)
             let put = Operation.put(key, value: [1], expiresAt: 0, .none)
-            core.operations.begin(partition, put, deadline: deadline, from: .listing { _ in })
-            for peer in [NodeID(2), NodeID(3)] { core.disk.noteFull(peer) }
+            core.operations.begin(partition, put, deadline: deadline, from: .internalRead { _ in })
+            for peer in [NodeID(2), NodeID(3)] { core.disk.recordFullPeer(peer) }
             #expect(core.disk.admit(.delete(key, .none), in: PartitionID(0), membership: members) == .accept)
             let replies = Mutex<[PeerReply?]>([])
             let request = ListRequest(prefix: [], after: nil, limit: 10, values: false, localOnly: false)
@@ -247,7 +247,7 @@ import Testing
     }
 
     /// Every later message would be compared with it.
-    @Test func aFollowedWriteIsForgottenOnceItIsResponded() throws {
+    @Test func aWriteTraceIsDiscardedAfterTheResponse() throws {
         try withCore { core, _, events in
             let partition = PartitionID(0)
             core.replicas.step(partition, .membership(Membership(initial: [NodeID(1)])))
@@ -268,7 +268,7 @@ import Testing
     }
 
     /// Under its old ID, a node that has wiped its data would have forgotten its promises.
-    @Test func aNewIdentityIsInTheJournalBeforeWhatItWipes() throws {
+    @Test func aNewIdentityIsJournaledBeforeThePartitionsAreWiped() throws {
         try withCore { core, directory, events in
             for index in 0..<Self.partitions {
                 let partition = PartitionID(UInt16(index))
@@ -286,10 +286,10 @@ import Testing
             // Each partition was also wiped when this node joined it, before anything was put there.
             var wipes: [UInt64] = []
             _ = try JournalRecovery(
-                files: directory.journal, directory: directory.identity, segmentBytes: Self.segmentBytes, applied: 0
+                files: directory.journal, directoryID: directory.identity, segmentBytes: Self.segmentBytes, applied: 0
             ) { position, entry throws(StorageError) in
                 switch entry {
-                case .node(ClusterState.identityName, _): identities.append(position)
+                case .node(ClusterState.identityMetadataKey, _): identities.append(position)
                 case .put: lastPut = position
                 case .wipe: wipes.append(position)
                 default: break
@@ -312,22 +312,22 @@ import Testing
             }
             let foreign = key(0, of: PartitionID(1))
             core.turn([accept(foreign)])
-            #expect(core.inbox.misplaced == 1)
+            #expect(core.inbox.misplacedCount == 1)
             let dropped = try core.context.storage.read(partition, foreign)
             #expect(dropped == nil)
             let own = key(0, of: partition)
             core.turn([accept(own)])
-            #expect(core.inbox.misplaced == 1)
+            #expect(core.inbox.misplacedCount == 1)
             let stored = try core.context.storage.read(partition, own)
             #expect(stored == record(own, [1]))
         }
     }
 
-    @Test func aPageEndsAfterMuchThatIsDeletedAndSaysHowFarItReached() throws {
+    @Test func aPageEndsAfterManyTombstonesAndReportsWhereToResume() throws {
         try withCore { core, _, _ in
             let partition = PartitionID(0)
             core.replicas.step(partition, .membership(Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])))
-            let deleted = PageBounds.entriesExamined + 100
+            let deleted = PageLimits.maximumExaminedEntries + 100
             for number in 0..<deleted {
                 let key = key(10_000 + number, of: partition)
                 core.context.storage.put(partition, key, record(key, nil), replacing: nil)
@@ -337,7 +337,7 @@ import Testing
             let request = ListRequest(prefix: [], after: nil, limit: 10, values: true, localOnly: true)
             let first = PageMerge([partition], request, storage: core.context.storage, wall: 0, mayBlock: true)
             #expect(first.entries.isEmpty)
-            #expect(first.reach == key(10_000 + PageBounds.entriesExamined - 1, of: partition))
+            #expect(first.reach == key(10_000 + PageLimits.maximumExaminedEntries - 1, of: partition))
             var rest = request
             rest.after = first.reach
             let second = PageMerge([partition], rest, storage: core.context.storage, wall: 0, mayBlock: true)

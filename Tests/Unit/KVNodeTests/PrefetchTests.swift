@@ -20,7 +20,7 @@ import Testing
     init() throws {
         backend = try MemoryBackend.factory.open(
             BackendContext(path: "", partitions: 1, options: ["allow_volatile": .boolean(true)]))
-        view = StorageView(backend: backend, partitions: 1, seed: 1)
+        view = StorageView(backend: backend, partitions: 1, digestSeed: 1)
         let clock = NodeClock(
             monotonicNanoseconds: { [time] in
                 time.now.add(time.latency.load(ordering: .relaxed), ordering: .relaxed).newValue
@@ -57,7 +57,7 @@ import Testing
     private func prefetch(_ number: Int) -> Bool { view.prefetch(partition, key(number), value: true, lane: .client) }
 
     private func finishReads() {
-        repeat { view.prefetcher.collect() } while view.prefetcher.pool?.run(at: 0) == true
+        repeat { view.prefetcher.collectCompletedReads() } while view.prefetcher.pool?.runQueuedRead(at: 0) == true
     }
 
     @Test func prefetchedRecordIsReadFromMemory() throws {
@@ -75,8 +75,8 @@ import Testing
         put(1, version: 1)
         try flush()
         #expect(!prefetch(1))
-        view.prefetcher.pool?.run(at: 0)
-        if isCollected { view.prefetcher.collect() }
+        view.prefetcher.pool?.runQueuedRead(at: 0)
+        if isCollected { view.prefetcher.collectCompletedReads() }
         switch change {
         case "put": put(1, version: 2)
         case "purge": view.purge(partition, key(1), replacing: nil)
@@ -107,8 +107,8 @@ import Testing
                 view.purge(partition, key(number), replacing: nil)
                 model[key(number)] = nil
             case 3: try flush()
-            case 4: view.prefetcher.pool?.run(at: 0)
-            case 5: view.prefetcher.collect()
+            case 4: view.prefetcher.pool?.runQueuedRead(at: 0)
+            case 5: view.prefetcher.collectCompletedReads()
             default:
                 let (after, prefix) = (number < 3 ? nil : key(number), draw(2) == 0 ? [] : Array("k101".utf8))
                 let request = ScanRequest(
@@ -122,7 +122,7 @@ import Testing
                 served += 1
             }
         }
-        #expect(served > 100 && view.prefetcher.completedReads > 3)
+        #expect(served > 100 && view.prefetcher.completedReadCount > 3)
     }
 
     @Test func valuesBeyondTheMemoryLimitAreReadFromTheBackend() throws {
@@ -138,7 +138,7 @@ import Testing
     @Test func readsReturnToTheEventLoopWhenTheBackendIsFastAgain() {
         time.latency.store(5_000, ordering: .relaxed)
         for number in 0..<400 { #expect(!prefetch(number)) }
-        #expect(view.prefetcher.pool?.queued == 24)
+        #expect(view.prefetcher.pool?.queuedCount == 24)
         finishReads()
         #expect(prefetch(500))
     }

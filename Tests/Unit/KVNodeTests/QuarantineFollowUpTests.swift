@@ -7,10 +7,10 @@ import Testing
 @Suite struct QuarantineFollowUpTests {
     private let all = [PartitionID(1), PartitionID(2)]
 
-    @Test func `a second quarantine within an hour has all replicas checked, once`() {
+    @Test func `a second quarantine within an hour triggers one check of all replicas`() {
         var followUp = QuarantineFollowUp()
         let checks = [0, 3_600_000, 3_600_001, 3_600_002, 3_600_003].map { (now: UInt64) in
-            followUp.noteQuarantine(now: now)
+            followUp.recordQuarantine(now: now)
             return followUp.takeChecks(of: all)
         }
         #expect(checks == [[], [], all, [], []])
@@ -36,7 +36,7 @@ import Testing
         #expect(codes(after: .membership(rejoining.finishingMove())) == [])
     }
 
-    @Test func `a full disk names the old data that takes its space`() throws {
+    @Test func `a full disk reports the old data that uses its space`() throws {
         var report = try SteppedCore().core.report()
         #expect(report.health(oldData: ["/data/.kv-old-lmdb"]).reasons == [])
         report.degradation = StorageError(.full, "the disk is nearly full")

@@ -28,24 +28,26 @@ import Testing
     private func fallBehind(with operations: [Operation]) {
         for operation in operations { _ = node.begin(operation, timeout: 60_000) }
         for _ in 0..<3 {
-            for _ in 0..<24 { node.storage.prefetcher.pool?.run(at: 0) }
-            node.storage.prefetcher.collect()
+            for _ in 0..<24 { node.storage.prefetcher.pool?.runQueuedRead(at: 0) }
+            node.storage.prefetcher.collectCompletedReads()
             node.run(for: 800)
         }
     }
 
     @Test func `operations that need no read continue`() throws {
         fallBehind(with: gets("a"))
-        #expect(node.outcome(of: .get(try Key("other"))) == .refused(.overloaded))
+        #expect(node.outcome(of: .get(try Key("other"))) == .rejected(.overloaded))
         #expect(node.outcome(of: .put("buffered", bytes: 2))?.isApplied == true)
         #expect(node.core.checkInvariants() == [])
     }
 
-    @Test func `a request with many keys gets no small request rejected`() throws {
+    @Test func `a request with many keys does not cause small requests to be rejected`() throws {
         fallBehind(with: [transaction("a")])
-        #expect(node.outcome(of: transaction("b")) == .refused(.overloaded))
+        #expect(node.outcome(of: transaction("b")) == .rejected(.overloaded))
         let small = node.begin(.get(try Key("other")))
-        repeat { node.storage.prefetcher.collect() } while node.storage.prefetcher.pool?.run(at: 0) == true
+        repeat {
+            node.storage.prefetcher.collectCompletedReads()
+        } while node.storage.prefetcher.pool?.runQueuedRead(at: 0) == true
         node.run()
         #expect(small() == .absent)
     }

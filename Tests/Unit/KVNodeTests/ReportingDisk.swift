@@ -19,7 +19,7 @@ final class ReportingDisk: StorageDisk {
     func permissions(ofDirectory path: String) throws(StorageError) -> UInt32? {
         try disk.permissions(ofDirectory: path)
     }
-    func names(in directory: String) throws(StorageError) -> [String] { try disk.names(in: directory) }
+    func entryNames(in directory: String) throws(StorageError) -> [String] { try disk.entryNames(in: directory) }
     func open(_ path: String) throws(StorageError) -> any StorageFile { try disk.open(path) }
     func rename(_ path: String, to new: String) throws(StorageError) { try disk.rename(path, to: new) }
     func remove(_ path: String) throws(StorageError) { try disk.remove(path) }

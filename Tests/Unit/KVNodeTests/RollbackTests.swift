@@ -50,31 +50,31 @@ import Testing
 
     @Test func aNodeVotesOnceAllPeersHaveAcceptedIt() {
         var gate = StartGate(peers: [first, second], now: 0)
-        gate.accept(by: first, now: 1)
+        gate.recordConfirmation(from: first, now: 1)
         #expect(!gate.allowsVotes(with: first, now: 1) && !gate.allowsElections(now: 1))
-        gate.accept(by: second, now: 2)
+        gate.recordConfirmation(from: second, now: 2)
         #expect(gate.allowsVotes(with: first, now: 2) && gate.allowsElections(now: 2))
     }
 
     @Test func theWaitForSilentPeersStartsWithTheFirstResponse() {
         var gate = StartGate(peers: [first, second], now: 0)
-        #expect(gate.allowsElections(now: StartGate.wait))
-        gate.accept(by: first, now: 9_000)
-        #expect(!gate.allowsVotes(with: first, now: 8_999 + StartGate.wait))
-        #expect(gate.allowsVotes(with: first, now: 9_000 + StartGate.wait))
+        #expect(gate.allowsElections(now: StartGate.peerTimeout))
+        gate.recordConfirmation(from: first, now: 9_000)
+        #expect(!gate.allowsVotes(with: first, now: 8_999 + StartGate.peerTimeout))
+        #expect(gate.allowsVotes(with: first, now: 9_000 + StartGate.peerTimeout))
         #expect(!gate.allowsVotes(with: second, now: 99_000))
     }
 
-    @Test func aWelcomeEndsTheWaitButEachPeerIsStillAsked() {
+    @Test func controllerConfirmationEndsTheWaitButEachPeerMustStillAccept() {
         var gate = StartGate(peers: [first, second], now: 0)
-        gate.welcome()
-        gate.accept(by: first, now: 0)
+        gate.recordControllerConfirmation()
+        gate.recordConfirmation(from: first, now: 0)
         #expect(gate.allowsVotes(with: first, now: 0) && !gate.allowsVotes(with: second, now: 0))
     }
 
     @Test func theSystemPartitionWaitsLongerButOnlyForItsOwnReplicas() {
         var gate = StartGate(peers: [first, second], now: 0)
-        gate.accept(by: first, now: 1)
+        gate.recordConfirmation(from: first, now: 1)
         let votes = [([first], 1), ([first, second], 3_000), ([first, second], 3_001)] as [([NodeID], UInt64)]
         let allowed = votes.map { vote in gate.allowsSystemVotes(among: vote.0, now: vote.1) }
         #expect(allowed == [true, false, true])

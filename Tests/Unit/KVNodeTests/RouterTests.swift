@@ -34,13 +34,13 @@ extension ClusterMap {
     private mutating func route(_ id: UInt64, _ operation: Operation) -> Router.Route {
         let pending = PendingOperation(
             partition: PartitionID(0), operation: operation, begunAt: 0, deadline: 1_000, origin: .client { _ in },
-            stage: .atMachine)
+            stage: .inStateMachine)
         return router.route(id, pending, in: view)
     }
 
-    @Test mutating func rejectedWriteFollowsTheHint() throws {
+    @Test mutating func rejectedWriteFollowsTheLeaderHint() throws {
         route(1, write)
-        #expect(router.finish(1, .refused(.notLeader(leader: NodeID(3))), from: NodeID(1), in: view) == nil)
+        #expect(router.finish(1, .rejected(.notLeader(leader: NodeID(3))), from: NodeID(1), in: view) == nil)
         view.now = 10
         let retry = try #require(router.takeRetries(now: 10).first)
         let expected = Router.Route.forward(.operation(PartitionID(0), write, timeoutMilliseconds: 990), to: NodeID(3))
@@ -63,15 +63,15 @@ extension ClusterMap {
         view.connected = [3]
         route(1, get)
         view.now = 1_000
-        let ending = router.finish(1, .refused(.notLeader(leader: nil)), from: NodeID(3), in: view)
-        #expect(ending?.outcome == .refused(.noQuorum(reachable: 1, required: 2)))
+        let ending = router.finish(1, .rejected(.notLeader(leader: nil)), from: NodeID(3), in: view)
+        #expect(ending?.outcome == .rejected(.noQuorum(reachable: 1, required: 2)))
     }
 
-    @Test mutating func writeThatTimesOutIsUnknownOnlyIfAMachineHasSeenIt() {
+    @Test mutating func writeThatTimesOutIsUnknownOnlyIfItReachedAStateMachine() {
         view.role = .leader
-        #expect([route(1, write), route(2, write)] == [.here, .here])
-        router.note(1, isPrefetching: true)
-        #expect(router.expire(1, in: view)?.outcome == .refused(.timeout))
+        #expect([route(1, write), route(2, write)] == [.local, .local])
+        router.setStage(1, isPrefetching: true)
+        #expect(router.expire(1, in: view)?.outcome == .rejected(.timeout))
         #expect(router.expire(2, in: view)?.outcome == .unknown(acked: 0, required: 2))
     }
 
@@ -80,6 +80,6 @@ extension ClusterMap {
         let ids = (1...3).map { Peers(links: NoLinks(), boot: $0) }.flatMap { peers in
             (0..<100).map { _ in peers.newID() }
         }
-        #expect(Set(ids).subtracting([Notice.id]).count == 300)
+        #expect(Set(ids).subtracting([PeerNotice.requestID]).count == 300)
     }
 }

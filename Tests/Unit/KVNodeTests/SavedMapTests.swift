@@ -8,7 +8,9 @@ import Testing
 
 /// The cluster map as a node stores it.
 @Suite struct SavedMapTests {
-    @Test(arguments: [1, 64, 16_384]) func `a map of any size is kept, replaced and forgotten`(partitions: Int) throws {
+    @Test(arguments: [1, 64, 16_384]) func `a map of any size can be saved, replaced and deleted`(partitions: Int)
+        throws
+    {
         let directory = FileManager.default.temporaryDirectory.appending(path: "kv-map-\(UUID().uuidString)")
         try FileManager.default.createDirectory(
             at: directory, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
@@ -26,7 +28,7 @@ import Testing
             #expect(try storage.savedMap(partitions: partitions) == map)
         }
         #expect(throws: StorageError.self) { try storage.savedMap(partitions: partitions + 1) }
-        storage.forgetMap()
+        storage.deleteMap()
         #expect(try storage.savedMap(partitions: partitions) == nil)
         // The backend accepts the whole map, because no value exceeds the size that a backend must support.
         try storage.saveMap(Self.map(partitions, epoch: 4))

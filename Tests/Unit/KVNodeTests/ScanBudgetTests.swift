@@ -5,7 +5,7 @@ import Testing
 @testable import KVNode
 
 @Suite struct ScanBudgetTests {
-    @Test func eachTurnHasOneSliceThatStartsWithItsFirstDeferrableWork() {
+    @Test func eachTurnHasOneTimeSliceThatStartsWithItsFirstDeferrableWork() {
         let milliseconds = Atomic<UInt64>(1_000)
         let budget = ScanBudget(
             clock: NodeClock(

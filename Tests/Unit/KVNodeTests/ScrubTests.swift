@@ -57,7 +57,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `a flipped bit heals although nobody reads the key`(onLeader: Bool) async throws {
+    func `a flipped bit is repaired even if the key is never read`(onLeader: Bool) async throws {
         // A follower is repaired at its leader's next comparison, after 16 election timeouts.
         let cluster = try TestCluster(nodes: 3, scrubBytesPerSecond: 64 << 20, electionTimeout: 400)
         let members = try await cluster.startSettled()
@@ -105,7 +105,7 @@ import Testing
     }
 
     /// There is no scrub here, so a listing is the first to find the corruption, as it reads the values.
-    @Test func `a listing does not leave out what is corrupt`() async throws {
+    @Test func `a listing does not silently omit corrupt records`() async throws {
         let cluster = try TestCluster(nodes: 3)
         let members = try await cluster.startSettled()
         for index in 0..<6 { try await put(members[index % 3].node, "key\(index)", Self.text) }
@@ -139,7 +139,7 @@ import Testing
         try await cluster.end(members)
     }
 
-    @Test func `files that vanished while the nodes were down come back, although nobody reads them`() async throws {
+    @Test func `files that vanished while the nodes were down are repaired without being read`() async throws {
         let cluster = try TestCluster(nodes: 3, scrubBytesPerSecond: 64 << 20)
         var members = try await cluster.startSettled()
         for index in 0..<12 { try await put(members[index % 3].node, "key\(index)", Self.text) }
@@ -192,13 +192,13 @@ import Testing
     }
 
     @Test(arguments: [5, 6] as [UInt64])
-    func `what was found corrupt counts as unknown until it is replaced`(sequence: UInt64) throws {
+    func `a record found corrupt is treated as unknown until it is replaced`(sequence: UInt64) throws {
         let fixture = try Fixture()
         var store = PartitionStore(partition: fixture.partition, storage: fixture.storage)
         let key = fixture.keys[3]
         let before = store.digest
         try flip(fixture.directory.appending(path: "key3"))
-        let isNew = [store.corrupt.insert(key), store.corrupt.insert(key)]
+        let isNew = [store.corruptKeys.insert(key), store.corruptKeys.insert(key)]
         #expect(isNew == [true, false])
         guard case .corrupt = store.version(of: key), case .corrupt = store.record(of: key) else {
             throw TestFailure(what: "a damaged record without a version")
@@ -209,8 +209,8 @@ import Testing
         #expect(page.entries.filter { $0.version == .zero }.map(\.key) == [key])
         store.put(key, Fixture.record(key, sequence), replacing: .corrupt)
         #expect(store.record(of: key).value == Fixture.record(key, sequence))
-        #expect(store.corrupt.keys.isEmpty)
-        #expect(store.replacedCorrupt == 1)
+        #expect(store.corruptKeys.keys.isEmpty)
+        #expect(store.repairedRecordCount == 1)
         var expected = before
         expected.update(
             key, from: Fixture.record(key, 5).version, to: Fixture.record(key, sequence).version, seed: 7)
@@ -218,7 +218,7 @@ import Testing
         try fixture.end()
     }
 
-    @Test func `the scan of a range does not run through unflushed purges behind it`() throws {
+    @Test func `a range scan does not run through unflushed purges beyond the range`() throws {
         let fixture = try Fixture()
         var store = PartitionStore(partition: fixture.partition, storage: fixture.storage)
         let keys = fixture.keys.sorted()
@@ -228,7 +228,7 @@ import Testing
         try fixture.end()
     }
 
-    @Test func `a corrupt header is no reason to keep what is older than it says`() throws {
+    @Test func `a corrupt record is replaced even if its header claims a newer version`() throws {
         let fixture = try Fixture()
         let key = fixture.keys[4]
         // The header now names a version that never existed; only the checksum can reveal that.
@@ -238,7 +238,7 @@ import Testing
         try fixture.backend.apply([.put(fixture.partition, key, wrong)])
         var store = PartitionStore(partition: fixture.partition, storage: fixture.storage)
         let before = store.digest
-        _ = store.corrupt.insert(key)
+        _ = store.corruptKeys.insert(key)
         store.put(key, Fixture.record(key, 5), replacing: .corrupt)
         #expect(store.digest != before, "the replaced version is unknown, so the replica has to be rebuilt")
         #expect(store.record(of: key).value == Fixture.record(key, 5))

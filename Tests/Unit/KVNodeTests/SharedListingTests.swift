@@ -20,21 +20,21 @@ import Testing
                 await listings.run(request) {
                     let number = begun.add(1, ordering: .relaxed).newValue
                     if number == 1 { try? await Task.sleep(for: .seconds(3_600)) }
-                    return .nothing(of: number)
+                    return .unavailable(partitionCount: number)
                 }.incomplete.count
             }
         }
     }
 
     @Test(arguments: [false, true])
-    func `requests during a listing share the next, unless it is cancelled`(isCancelled: Bool) async throws {
+    func `requests during a listing share the next listing, unless it is cancelled`(isCancelled: Bool) async throws {
         let source = Source(maximumWait: .seconds(3_600))
         let first = source.start()
         try await eventually("the first listing runs") { source.begun.load(ordering: .relaxed) == 1 }
         let second = source.start()
-        try await eventually("one waits") { source.listings.waiting(for: source.request) == 1 }
+        try await eventually("one waits") { source.listings.waitingCount(for: source.request) == 1 }
         let third = source.start()
-        try await eventually("two wait") { source.listings.waiting(for: source.request) == 2 }
+        try await eventually("two wait") { source.listings.waitingCount(for: source.request) == 2 }
         if isCancelled { second.cancel() }
         first.cancel()
         #expect(await [first.value, second.value, third.value] == [1, 2, isCancelled ? 3 : 2])

@@ -103,12 +103,12 @@ final class SteppedCore {
 
     /// The disk has 16 MiB, so its ballast has 1 MiB.
     func setFreeBytes(_ bytes: UInt64) {
-        disk.report(DiskSpace(total: 16 << 20, bytes: bytes, files: 100))
+        disk.report(DiskSpace(totalBytes: 16 << 20, freeBytes: bytes, freeInodes: 100))
         storage.measureFreeSpace()
     }
 
     /// Changes the free space without the node noticing.
-    func fillUnnoticed() { disk.report(DiskSpace(total: 16 << 20, bytes: 0, files: 100)) }
+    func fillUnnoticed() { disk.report(DiskSpace(totalBytes: 16 << 20, freeBytes: 0, freeInodes: 100)) }
 
     /// Returns a function that gives the outcome, once there is one.
     func begin(_ operation: KVReplication.Operation, timeout: UInt64 = 500) -> () -> Outcome? {

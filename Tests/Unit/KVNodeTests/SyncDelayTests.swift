@@ -14,14 +14,14 @@ import Testing
         return output
     }
 
-    @Test func `applied writes wait four milliseconds, however many follow`() {
+    @Test func `applied writes wait four milliseconds for a sync, however many follow`() {
         var delay = SyncDelay()
-        delay.note(output(.applied(1..<3)), stagedAfter: 0, upTo: 2, now: 100)
-        delay.note(output(.applied(3..<4)), stagedAfter: 2, upTo: 3, now: 103)
-        #expect([103, 104].map { delay.isDue(appended: 3, now: $0) } == [false, true])
+        delay.update(output(.applied(1..<3)), stagedAfter: 0, upTo: 2, now: 100)
+        delay.update(output(.applied(3..<4)), stagedAfter: 2, upTo: 3, now: 103)
+        #expect([103, 104].map { delay.shouldSync(appended: 3, now: $0) } == [false, true])
     }
 
-    @Test func `anything else is committed at once`() {
+    @Test func `all other writes are committed immediately`() {
         let others: [(Output, before: UInt64, appended: UInt64)] = [
             (output(.applied(1..<3), mayWait: false), 0, 2),
             (output(.applied(1..<3), .accepted(sequence: 3)), 0, 2),
@@ -30,24 +30,24 @@ import Testing
         ]
         for (output, before, appended) in others {
             var delay = SyncDelay()
-            delay.note(output, stagedAfter: before, upTo: 2, now: 100)
-            let isDue = delay.isDue(appended: appended, now: 100)
+            delay.update(output, stagedAfter: before, upTo: 2, now: 100)
+            let isDue = delay.shouldSync(appended: appended, now: 100)
             #expect(isDue)
         }
     }
 
-    @Test(arguments: [(ClusterLevel.applyMarkers, 10), (ClusterLevel.applyMarkers - 1, 20)] as [(Int, UInt64)])
+    @Test(arguments: [(ClusterLevel.applyMessages, 10), (ClusterLevel.applyMessages - 1, 20)] as [(Int, UInt64)])
     func `consecutive transactions take one sync each from level 9 on`(level: Int, syncs: UInt64) throws {
         let node = try SteppedCore(level: level)
         // A new leader keeps a change log for the watchers that it may have inherited.
         node.run(for: 3_500)
-        let before = node.storage.journal.metrics.syncs
+        let before = node.storage.journal.metrics.syncCount
         for _ in 0..<10 {
             let outcome = node.begin(.all(.put("{t}a", bytes: 1), .put("{t}b", bytes: 1)))
             for _ in 0..<3 { node.skip(0) }
             #expect(outcome()?.isApplied == true)
         }
-        #expect(node.storage.journal.metrics.syncs - before == syncs)
+        #expect(node.storage.journal.metrics.syncCount - before == syncs)
         node.run()
         #expect(node.storage.durable == node.storage.appended)
     }

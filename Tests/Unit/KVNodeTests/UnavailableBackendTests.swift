@@ -34,7 +34,7 @@ private final class RemoteBackend: StorageBackend {
 
 @Suite struct UnavailableBackendTests {
     @Test(arguments: 1...10 as ClosedRange<UInt64>)
-    func `writes during outages leave the digest right, and no replica is quarantined`(seed: UInt64) throws {
+    func `writes during outages keep the digest correct, and no replica is quarantined`(seed: UInt64) throws {
         var remote: RemoteBackend?
         let node = try SteppedCore(wrapping: { backend in
             remote = RemoteBackend(backend)
@@ -52,7 +52,7 @@ private final class RemoteBackend: StorageBackend {
                 lengths[key] = length
                 if random.below(4) == 0 { node.flush() }
             }
-            wasUnsettled = wasUnsettled || !node.storage.isSettled(partition)
+            wasUnsettled = wasUnsettled || !node.storage.hasNoDeferredLookups(partition)
             backend.isDown.store(false, ordering: .relaxed)
             node.core.replicas.step(partition, .beginIntegrityCheck(isUrgent: true))
             node.core.replicas.step(partition, .continueIntegrityCheck)

@@ -53,10 +53,10 @@ private struct NoLinks: PeerLinks {
     storage.put(partition, key, Record(key: key, version: version, value: nil), replacing: nil)
     try await eventually("the record is flushed") {
         mailbox.take(core.turn)
-        return storage.flushed == storage.appended
+        return storage.flushedPosition == storage.appended
     }
     var scrubber = Scrubber(
-        backend, partitions: 1, first: 0, seed: 1, limits: .init(bytesPerSecond: 1 << 20, passMilliseconds: 0),
+        backend, partitions: 1, first: 0, seed: 1, limits: .init(bytesPerSecond: 1 << 20, passIntervalMilliseconds: 0),
         isFlushing: { false }, report: { _ = mailbox.put(.storage($0)) })
     #expect(scrubber.step(now: 0) == .worked)
     if isPurged { storage.purge(partition, key, replacing: version) }

@@ -23,7 +23,7 @@ import Testing
         var checkpoints = WatchCheckpoints(maximumBytes: 2_000)
         let quiet = [nil, "quiet"].map(WatchCheckpoints.newID)
         for id in quiet { checkpoints.save([1], as: id) }
-        let flood = (0..<300).map { WatchCheckpoints.newID(reader: "busy\($0 % 5)") }
+        let flood = (0..<300).map { WatchCheckpoints.newID(readOnlyToken: "busy\($0 % 5)") }
         for id in flood { checkpoints.save([2], as: id) }
         #expect(quiet.map { checkpoints[$0] } == [[1], [1]])
         #expect(flood.count { checkpoints[$0] != nil } <= 4_000 / 128)

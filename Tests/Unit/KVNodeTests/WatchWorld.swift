@@ -74,7 +74,7 @@ final class WatchWorld: WatchRoutes {
 
     @discardableResult
     func open(_ text: String, isKey: Bool = false) -> Client {
-        let scope = WatchScope(prefix: Array(text.utf8), isKey: isKey, values: true)
+        let scope = WatchScope(prefix: Array(text.utf8), isExactKey: isKey, includesValues: true)
         let client = Client(scope, WatchCursor(cluster: 1, partitions: logs.count))
         resume(client)
         return client
@@ -105,7 +105,7 @@ final class WatchWorld: WatchRoutes {
     }
 
     func touch(_ partition: Int) {
-        for node in nodes.indices { nodes[node].note(changesIn: PartitionID(UInt16(partition))) }
+        for node in nodes.indices { nodes[node].record(changesIn: PartitionID(UInt16(partition))) }
     }
 
     func run(milliseconds: Int) { for _ in 0..<milliseconds / 20 { step() } }
@@ -114,7 +114,7 @@ final class WatchWorld: WatchRoutes {
         now += 20
         for id in clients.filter({ !$1.isStalled && $1.busyUntil ?? .max <= now }).keys.sorted() {
             clients[id]?.busyUntil = nil
-            hub.wait(id, now: now)
+            hub.markReady(id, now: now)
         }
         let arrived = inFlight.filter { $0.at <= now }.map { ($0.poll, $0.reply) }
         inFlight.removeAll { $0.at <= now }

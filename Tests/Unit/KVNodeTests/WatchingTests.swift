@@ -48,7 +48,7 @@ import Testing
         let listener = Listener()
         var request = WatchRequest(prefix: Array(prefix.utf8), values: true, after: after)
         request.shortcut = loop.map { loop in
-            WatchShortcut(on: loop) { news in
+            WatchFastPath(on: loop) { news in
                 #expect(loop.inEventLoop)
                 guard listener.offers.add(1, ordering: .relaxed).newValue % 3 != 0 else { return false }
                 listener.take(news)
@@ -68,7 +68,7 @@ import Testing
         }
     }
 
-    @Test func everyChangeIsToldOnceAndInOrder() async throws {
+    @Test func everyChangeIsDeliveredOnceAndInOrder() async throws {
         let cluster = try TestCluster()
         let members = try await cluster.startSettled()
         try await put(members[0].node, "watched/before", "old")
@@ -99,7 +99,7 @@ import Testing
         try await cluster.end(members)
     }
 
-    @Test func aWatchGoesOnElsewhereAndAfterLeadersHaveGone() async throws {
+    @Test func aWatchResumesOnAnotherNodeAndAfterAFailover() async throws {
         let cluster = try TestCluster(failAfter: 4_000, replaceAfter: 600_000)
         var members = try await cluster.startSettled()
         let (first, watching) = listen(members[1].node)
@@ -125,7 +125,7 @@ import Testing
         try await cluster.end(members)
     }
 
-    @Test func whoWasAwayForTooLongIsToldSo() async throws {
+    @Test func aWatcherDisconnectedForTooLongGetsAReset() async throws {
         let cluster = try TestCluster(nodes: 3)
         let members = try await cluster.startSettled()
         let (first, watching) = listen(members[1].node)
@@ -150,7 +150,7 @@ import Testing
     }
 
     /// An expired value that is never read would occupy disk space forever, and watchers would never see it expire.
-    @Test func aValueWhoseTimeIsOverGoesWithoutBeingRead() async throws {
+    @Test func anExpiredValueIsDeletedWithoutBeingRead() async throws {
         let cluster = try TestCluster()
         let members = try await cluster.startSettled()
         let (listener, watching) = listen(members[1].node)
@@ -173,7 +173,7 @@ import Testing
         try await cluster.end(members)
     }
 
-    @Test func `a renewal is silent unless it changes the value, and a put can keep the expiry`() async throws {
+    @Test func `a renewal emits no event unless it changes the value, and a put can keep the expiry`() async throws {
         let cluster = try TestCluster(nodes: 3)
         let members = try await cluster.startSettled()
         let (listener, watching) = listen(members[1].node)
@@ -204,7 +204,7 @@ import Testing
         try await cluster.end(members)
     }
 
-    @Test func anotherClustersCursorSaysNothing() {
+    @Test func aCursorRoundTripsAndMalformedBytesAreRejected() {
         var cursor = WatchCursor(cluster: 7, partitions: 3)
         cursor.versions[1] = Version(ballot: Ballot(counter: 300, node: NodeID(2)), sequence: 70_000)
         cursor.versions[2] = Version(ballot: Ballot(counter: 300, node: NodeID(2)), sequence: 1)

@@ -34,7 +34,7 @@ func copies(from old: [[NodeID]], to new: [[NodeID]]) -> Int {
 }
 
 @Suite struct AssignmentTests {
-    @Test func theFirstMapGoesRoundTheNodes() {
+    @Test func theFirstMapAssignsReplicasRoundRobin() {
         let sets = Assignment.initial(nodes: nodes(4), partitions: 64, replicas: 3)
         for (partition, members) in sets.enumerated() {
             #expect(members == (0..<3).map { NodeID(UInt32((partition + $0) % 4 + 1)) })
@@ -42,7 +42,7 @@ func copies(from old: [[NodeID]], to new: [[NodeID]]) -> Int {
         #expect(loads(sets, nodes(4)) == [48, 48, 48, 48])
     }
 
-    @Test func fewerNodesThanReplicasGiveSmallerSets() {
+    @Test func fewerNodesThanReplicasGiveSmallerReplicaSets() {
         #expect(Assignment.initial(nodes: nodes(2), partitions: 2, replicas: 3) == [ids(1, 2), ids(2, 1)])
         #expect(Assignment.initial(nodes: [], partitions: 1, replicas: 3) == [[]])
     }
@@ -77,13 +77,13 @@ func copies(from old: [[NodeID]], to new: [[NodeID]]) -> Int {
     }
 
     @Test(arguments: 1...60)
-    func aRepairReplacesOnlyWhatIsLost(seed: Int) {
+    func aRepairReplacesOnlyTheLostReplicas(seed: Int) {
         var random = Random(state: UInt64(seed))
         let count = 4 + random.next(below: 8)
         let before = Assignment.initial(nodes: nodes(count), partitions: 64, replicas: 3)
         var all = nodes(count)
         let lost = random.next(below: count)
-        (all[lost].keeps, all[lost].accepts, all[lost].isLive) = (false, false, false)
+        (all[lost].keepsReplicas, all[lost].acceptsReplicas, all[lost].isLive) = (false, false, false)
         let after = Assignment.repaired(before, nodes: all, replicas: 3)
         #expect(copies(from: before, to: after) == loads(before, all)[lost])
         for (old, new) in zip(before, after) {
@@ -99,43 +99,43 @@ func copies(from old: [[NodeID]], to new: [[NodeID]]) -> Int {
         #expect(spread(leads(even, others)) <= 1)
     }
 
-    @Test func withoutASubstituteTheLostMemberStaysListed() {
+    @Test func withoutAReplacementTheFailedMemberStaysListed() {
         var all = nodes(3)
-        (all[0].keeps, all[0].accepts, all[0].isLive) = (false, false, false)
+        (all[0].keepsReplicas, all[0].acceptsReplicas, all[0].isLive) = (false, false, false)
         let after = Assignment.repaired([ids(1, 2, 3)], nodes: all, replicas: 3)
         #expect(after == [ids(2, 3, 1)])
     }
 
-    @Test func setsGrowWhenNodesCome() {
+    @Test func replicaSetsGrowWhenNodesJoin() {
         #expect(Assignment.repaired([ids(1)], nodes: nodes(3), replicas: 3) == [ids(1, 2, 3)])
     }
 
-    @Test func setsShrinkWhenFewerReplicasAreWanted() {
+    @Test func replicaSetsShrinkWhenTheReplicationFactorDrops() {
         let all = ["a", "a", "b", "c"].enumerated().map { PlacementNode(id: NodeID(UInt32($0 + 1)), zone: $1) }
         #expect(Assignment.repaired([ids(1, 2, 3)], nodes: all, replicas: 2) == [ids(1, 3)], "zones stay apart")
         #expect(Assignment.repaired([ids(3, 1, 4)], nodes: all, replicas: 1) == [ids(3)], "the leader stays")
         var lost = nodes(3)
-        (lost[0].keeps, lost[0].accepts, lost[0].isLive) = (false, false, false)
+        (lost[0].keepsReplicas, lost[0].acceptsReplicas, lost[0].isLive) = (false, false, false)
         #expect(Assignment.repaired([ids(1, 2, 3)], nodes: lost, replicas: 2) == [ids(2, 3)], "the lost one goes")
     }
 
-    @Test func aSubstituteComesFromAZoneThatIsLacking() {
+    @Test func aReplacementComesFromAZoneThatTheReplicaSetLacks() {
         var all = ["a", "b", "c", "b", "c"].enumerated().map {
             PlacementNode(id: NodeID(UInt32($0 + 1)), zone: $1)
         }
-        (all[2].keeps, all[2].accepts) = (false, false)
+        (all[2].keepsReplicas, all[2].acceptsReplicas) = (false, false)
         #expect(Assignment.repaired([ids(1, 2, 3)], nodes: all, replicas: 3) == [ids(1, 2, 5)])
     }
 
-    @Test func aDrainingNodeIsEmptied() {
+    @Test func allReplicasMoveOffADrainingNode() {
         var all = nodes(4)
-        (all[1].keeps, all[1].accepts) = (false, false)
+        (all[1].keepsReplicas, all[1].acceptsReplicas) = (false, false)
         let before = Assignment.initial(nodes: nodes(4), partitions: 64, replicas: 3)
         let after = Assignment.repaired(before, nodes: all, replicas: 3)
         #expect(after.allSatisfy { !$0.contains(NodeID(2)) && $0.count == 3 })
     }
 
-    @Test func oneNodeInAZoneOfItsOwnIsInEverySet() {
+    @Test func oneNodeInAZoneOfItsOwnIsInEveryReplicaSet() {
         let all = ["a", "b", "b", "b"].enumerated().map { PlacementNode(id: NodeID(UInt32($0 + 1)), zone: $1) }
         let sets = Assignment.initial(nodes: all, partitions: 60, replicas: 2)
         #expect(loads(sets, all) == [60, 20, 20, 20])

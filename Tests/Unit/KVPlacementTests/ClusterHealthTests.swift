@@ -9,7 +9,7 @@ import Testing
     private let ids = (1...6 as ClosedRange<UInt32>).map { NodeID($0) }
 
     private func health(
-        _ membership: Membership, down: Set<NodeID> = [], zones: [String] = [], leader: MovePlanner.Leader? = nil,
+        _ membership: Membership, down: Set<NodeID> = [], zones: [String] = [], leader: MovePlanner.LeaderStatus? = nil,
         _ change: (inout [NodeID: ClusterHealth.Node]) -> Void = { _ in }
     ) -> ClusterHealth {
         var nodes: [NodeID: ClusterHealth.Node] = [:]
@@ -32,7 +32,9 @@ import Testing
         return [stable] + others.compactMap { stable.moving(to: Array(ids.suffix($0.replicas)), quorum: $0.quorum) }
     }
 
-    @Test(arguments: policies) func `the tolerance is what the worst failures leave`(policy: ReplicationPolicy) {
+    @Test(arguments: policies) func `the failure tolerance matches the worst-case combination of failures`(
+        policy: ReplicationPolicy
+    ) {
         let zones = ["a", "a", "b", "c", "d", "d"]
         for membership in memberships(of: policy) {
             for down in [[], [ids[0]]] as [Set<NodeID>] {
@@ -44,10 +46,10 @@ import Testing
                     stops(Set(zip(ids, zones).filter { lost.contains($1) }.map(\.0)))
                 }.map(\.count).min()!
                 let health = health(membership, down: down, zones: zones)
-                #expect(health.tolerance(0).nodes == max(0, nodes - 1), "\(membership) \(down)")
-                #expect(health.tolerance(0).zones == max(0, places - 1), "\(membership) \(down)")
+                #expect(health.tolerance(0).nodeFailures == max(0, nodes - 1), "\(membership) \(down)")
+                #expect(health.tolerance(0).zoneFailures == max(0, places - 1), "\(membership) \(down)")
                 #expect((health.criticalZone(0) != nil) == (places == 1 && nodes > 1), "\(membership) \(down)")
-                #expect(health.partition(0).writes == (nodes > 0))
+                #expect(health.partition(0).servesWrites == (nodes > 0))
             }
         }
     }
@@ -59,17 +61,18 @@ import Testing
         let membership = Membership(initial: members, quorum: policy.quorum)
         for full in subsets(of: members) {
             func state(down: Set<NodeID>) -> ClusterHealth {
-                health(membership, down: down, zones: zones) { nodes in for id in full { nodes[id]?.isFull = true } }
+                health(membership, down: down, zones: zones) { nodes in for id in full { nodes[id]?.isDiskFull = true }
+                }
             }
-            let fatal = subsets(of: members).filter { !state(down: $0).partition(0).writes }
+            let fatal = subsets(of: members).filter { !state(down: $0).partition(0).servesWrites }
             let places = fatal.map { down in Set(zip(ids, zones).filter { down.contains($0.0) }.map(\.1)).count }
             let tolerance = state(down: []).tolerance(0)
-            #expect(tolerance.nodes == max(0, fatal.map(\.count).min()! - 1), "\(full)")
-            #expect(tolerance.zones == max(0, places.min()! - 1), "\(full)")
+            #expect(tolerance.nodeFailures == max(0, fatal.map(\.count).min()! - 1), "\(full)")
+            #expect(tolerance.zoneFailures == max(0, places.min()! - 1), "\(full)")
         }
     }
 
-    @Test(arguments: policies) func `survivors are complete unless the others could have acknowledged a write`(
+    @Test(arguments: policies) func `survivors are complete unless the failed replicas could have acknowledged a write`(
         policy: ReplicationPolicy
     ) {
         for membership in memberships(of: policy) {
@@ -78,7 +81,7 @@ import Testing
                 let isAtRisk = sets.contains { set, quorum in
                     set.map { down.intersection($0).count >= quorum!.write } == true
                 }
-                #expect((health(membership, down: down).survivors(of: membership, in: 0) == .uncertain) == isAtRisk)
+                #expect((health(membership, down: down).survivingData(of: membership, in: 0) == .uncertain) == isAtRisk)
             }
         }
     }
@@ -86,29 +89,30 @@ import Testing
     @Test func `without a write quorum only a synced leader serves reads`() {
         let membership = Membership(initial: Array(ids.prefix(3)), quorum: Quorum(write: 3, read: 1))
         for isSynced in [true, false] {
-            let leader = MovePlanner.Leader(epoch: 1, isSynced: isSynced, node: ids[0])
+            let leader = MovePlanner.LeaderStatus(epoch: 1, isSynced: isSynced, node: ids[0])
             let partition = health(membership, down: [ids[2]], leader: leader) {
-                $0[ids[0]]?.leads = isSynced ? [0] : []
+                $0[ids[0]]?.ledPartitions = isSynced ? [0] : []
             }.partition(0)
-            #expect((partition.reads, partition.writes, partition.copies) == (isSynced, false, 2))
+            #expect(
+                (partition.servesReads, partition.servesWrites, partition.completeReplicaCount) == (isSynced, false, 2))
         }
     }
 
     @Test func `full disks stop writes but keep the quorum`() {
-        let leader = MovePlanner.Leader(epoch: 1, isSynced: true, node: ids[0])
+        let leader = MovePlanner.LeaderStatus(epoch: 1, isSynced: true, node: ids[0])
         for full in 0...3 {
             let partition = health(Membership(initial: Array(ids.prefix(3))), leader: leader) { nodes in
-                for id in ids.prefix(full) { nodes[id]?.isFull = true }
+                for id in ids.prefix(full) { nodes[id]?.isDiskFull = true }
             }.partition(0)
-            #expect(partition.hasQuorum && partition.reads && partition.writes == (full < 2))
+            #expect(partition.hasQuorum && partition.servesReads && partition.servesWrites == (full < 2))
         }
     }
 
     @Test func `nested zones count at the outermost level that differs, and the narrowest critical one is named`() {
         let membership = Membership(initial: Array(ids.prefix(3)))
-        #expect(health(membership, zones: ["eu/a", "eu/b", "eu/c"]).tolerance(0).zones == 1)
-        #expect(health(membership, zones: ["one"]).tolerance(0).zones == nil)
-        #expect(health(membership).tolerance(0).zones == nil)
+        #expect(health(membership, zones: ["eu/a", "eu/b", "eu/c"]).tolerance(0).zoneFailures == 1)
+        #expect(health(membership, zones: ["one"]).tolerance(0).zoneFailures == nil)
+        #expect(health(membership).tolerance(0).zoneFailures == nil)
         #expect(health(membership, zones: ["eu/a", "eu/b", "us/c"]).criticalZone(0) == "eu")
         #expect(health(membership, zones: ["eu/a", "eu/a", "us/c"]).criticalZone(0) == "eu/a")
     }

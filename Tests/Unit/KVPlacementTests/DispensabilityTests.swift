@@ -8,9 +8,9 @@ import Testing
 
     private struct Cluster {
         var membership = Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])
-        var leader: MovePlanner.Leader? = .init(epoch: 1, isSynced: true)
+        var leader: MovePlanner.LeaderStatus? = .init(epoch: 1, isSynced: true)
         /// Node 2.
-        var peer = Dispensability.Node(condition: .up, lastHeartbeat: 101)
+        var peer = Dispensability.Node(condition: .up, lastHeartbeatAt: 101)
     }
 
     private func row(
@@ -24,12 +24,12 @@ import Testing
             partitions: [cluster.membership], policy: .standard,
             nodes: [NodeID(1): healthy, NodeID(2): cluster.peer, NodeID(3): healthy, NodeID(4): healthy],
             leaders: [cluster.leader])
-        let purposes: [Dispensability.Purpose] = [.wipe, .rejoin(doubtedSince: 100), .drain, .stop]
+        let purposes: [Dispensability.Purpose] = [.wipe, .rejoin(lossNoticedAt: 100), .drain, .stop]
         let obstacles = purposes.map { rules.obstacle(to: $0, NodeID(1)) }
         #expect(obstacles == [wipe, rejoin, drain, stop], name)
     }
 
-    @Test func eachPurposeHasItsOwnRule() {
+    @Test func wipeRejoinDrainAndStopEachHaveTheirOwnRule() {
         let peer = NodeID(2)
         let unhealthy = Obstacle.unhealthy(partition: 0, peer)
         let unreadable = Obstacle.noReadQuorum(partition: 0)
@@ -47,10 +47,10 @@ import Testing
         }
         row("peer draining", drain: fewNodes) { $0.peer.isDraining = true }
         row("peer rejected", rejoin: unreadable) { $0.peer.isRejected = true }
-        row("peer silent since the loss", rejoin: unreadable) { $0.peer.lastHeartbeat = 100 }
-        row("peer without a heartbeat", rejoin: unreadable) { $0.peer.lastHeartbeat = nil }
+        row("peer silent since the loss", rejoin: unreadable) { $0.peer.lastHeartbeatAt = 100 }
+        row("peer without a heartbeat", rejoin: unreadable) { $0.peer.lastHeartbeatAt = nil }
         row("peer corrupt", wipe: .quarantined(partition: 0, peer), rejoin: unreadable, stop: outage) {
-            $0.peer.quarantined = [0]
+            $0.peer.quarantinedPartitions = [0]
         }
         row("peer lags", wipe: .lagging(partition: 0, peer)) { $0.leader?.lagging = [peer] }
         row("the node itself lags") { $0.leader?.lagging = [NodeID(1)] }

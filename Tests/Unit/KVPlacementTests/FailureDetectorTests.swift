@@ -9,7 +9,7 @@ import Testing
         stride(from: from, through: to, by: 100).flatMap { detector.step(now: $0) }
     }
 
-    @Test func silenceMakesSuspectThenDownThenLost() {
+    @Test func aSilentNodeBecomesSuspectThenDownThenDueForReplacement() {
         var detector = FailureDetector()
         detector.watch(node, now: 0)
         #expect(step(&detector, from: 0, to: 1400).isEmpty)
@@ -19,21 +19,22 @@ import Testing
         #expect(detector.isLive(node))
         #expect(step(&detector, from: 3000, to: 7900) == [.failed(node, silentFor: 3000, isFailing: false)])
         #expect(!detector.isLive(node))
-        #expect(step(&detector, from: 8000, to: 20_000) == [.replaceDue(node)])
-        #expect(detector.heard(node, healthy: true, now: 20_050) == .returned(node, downFor: 17_050))
+        #expect(step(&detector, from: 8000, to: 20_000) == [.needsReplacement(node)])
+        #expect(detector.recordHeartbeat(node, healthy: true, now: 20_050) == .returned(node, downFor: 17_050))
         #expect(detector.status(of: node)?.condition == .up)
     }
 
-    @Test func aNodeThatCannotWriteIsDownAtOnce() {
+    @Test func aNodeThatCannotWriteIsDownImmediately() {
         var detector = FailureDetector()
-        #expect(detector.heard(node, healthy: true, now: 0) == nil)
-        #expect(detector.heard(node, healthy: false, now: 500) == .failed(node, silentFor: 0, isFailing: true))
-        #expect(detector.heard(node, healthy: false, now: 1000) == nil)
+        #expect(detector.recordHeartbeat(node, healthy: true, now: 0) == nil)
+        #expect(
+            detector.recordHeartbeat(node, healthy: false, now: 500) == .failed(node, silentFor: 0, isFailing: true))
+        #expect(detector.recordHeartbeat(node, healthy: false, now: 1000) == nil)
         #expect(detector.status(of: node)?.isFailing == true)
-        #expect(detector.heard(node, healthy: true, now: 1500) == .returned(node, downFor: 1000))
+        #expect(detector.recordHeartbeat(node, healthy: true, now: 1500) == .returned(node, downFor: 1000))
     }
 
-    @Test func aPauseOfTheJudgeCountsForNobody() {
+    @Test func aPauseOfTheDetectorMarksNoNodeAsFailed() {
         var detector = FailureDetector()
         detector.watch(node, now: 0)
         _ = step(&detector, from: 0, to: 500)
@@ -44,35 +45,41 @@ import Testing
     @Test func aNodeSettlesAfterAWhile() {
         var detector = FailureDetector()
         detector.watch(node, now: 0)
-        #expect(!detector.isSettled(node, now: 2999))
-        #expect(detector.isSettled(node, now: 3000))
-        #expect(!detector.isSettled(NodeID(9), now: 3000))
+        #expect(!detector.isStable(node, now: 2999))
+        #expect(detector.isStable(node, now: 3000))
+        #expect(!detector.isStable(NodeID(9), now: 3000))
     }
 
-    @Test func lossesAtOnceRaiseTheAlarmOnce() {
-        var alarm = LossAlarm(window: 1000)
-        func loss(_ node: Int, _ since: Int) -> LossAlarm.Loss { .init(node: NodeID(UInt32(node)), since: since) }
-        #expect(alarm.step(losses: [loss(1, 0)], total: 4) == nil)
-        #expect(alarm.step(losses: [loss(1, 0), loss(2, 900)], total: 4) == .raised(ids(1, 2)))
-        #expect(alarm.step(losses: [loss(1, 0), loss(2, 900)], total: 4) == nil)
-        #expect(alarm.step(losses: [loss(2, 900)], total: 4) == .cleared)
+    @Test func simultaneousFailuresRaiseTheAlarmOnce() {
+        var alarm = LossAlarm(windowMilliseconds: 1000)
+        func loss(_ node: Int, _ since: Int) -> LossAlarm.FailedNode {
+            .init(node: NodeID(UInt32(node)), failedAt: since)
+        }
+        #expect(alarm.step(downNodes: [loss(1, 0)], nodeCount: 4) == nil)
+        #expect(alarm.step(downNodes: [loss(1, 0), loss(2, 900)], nodeCount: 4) == .raised(ids(1, 2)))
+        #expect(alarm.step(downNodes: [loss(1, 0), loss(2, 900)], nodeCount: 4) == nil)
+        #expect(alarm.step(downNodes: [loss(2, 900)], nodeCount: 4) == .cleared)
         #expect(!alarm.isRaised)
     }
 
-    @Test func lossesFarApartAreNotAtOnce() {
-        var alarm = LossAlarm(window: 1000)
-        let losses = [LossAlarm.Loss(node: NodeID(1), since: 0), LossAlarm.Loss(node: NodeID(2), since: 1001)]
-        #expect(alarm.step(losses: losses, total: 4) == nil)
+    @Test func failuresFarApartAreNotSimultaneous() {
+        var alarm = LossAlarm(windowMilliseconds: 1000)
+        let losses = [
+            LossAlarm.FailedNode(node: NodeID(1), failedAt: 0), LossAlarm.FailedNode(node: NodeID(2), failedAt: 1001),
+        ]
+        #expect(alarm.step(downNodes: losses, nodeCount: 4) == nil)
     }
 
-    @Test func anAcknowledgedLossDoesNotRaiseTheAlarmAgain() {
+    @Test func anAcknowledgedFailureDoesNotRaiseTheAlarmAgain() {
         var alarm = LossAlarm()
-        let losses = [LossAlarm.Loss(node: NodeID(1), since: 0), LossAlarm.Loss(node: NodeID(2), since: 0)]
-        _ = alarm.step(losses: losses, total: 4)
+        let losses = [
+            LossAlarm.FailedNode(node: NodeID(1), failedAt: 0), LossAlarm.FailedNode(node: NodeID(2), failedAt: 0),
+        ]
+        _ = alarm.step(downNodes: losses, nodeCount: 4)
         let acknowledgements = [alarm.acknowledge(), alarm.acknowledge()]
         #expect(acknowledgements == [true, false])
-        #expect(alarm.step(losses: losses, total: 4) == nil)
-        #expect(alarm.step(losses: [], total: 4) == nil)
-        #expect(alarm.step(losses: losses, total: 4) == .raised(ids(1, 2)))
+        #expect(alarm.step(downNodes: losses, nodeCount: 4) == nil)
+        #expect(alarm.step(downNodes: [], nodeCount: 4) == nil)
+        #expect(alarm.step(downNodes: losses, nodeCount: 4) == .raised(ids(1, 2)))
     }
 }

@@ -17,7 +17,7 @@ import Testing
     ) -> MovePlanner.Input {
         MovePlanner.Input(
             partitions: partitions, nodes: nodes, policy: .standard,
-            leaders: partitions.map { MovePlanner.Leader(epoch: $0.epoch, isSynced: synced) }, isHalted: halted)
+            leaders: partitions.map { MovePlanner.LeaderStatus(epoch: $0.epoch, isSynced: synced) }, isHalted: halted)
     }
 
     private func initial(_ count: Int, partitions: Int = 16) -> [Membership] {
@@ -28,13 +28,13 @@ import Testing
         try #require(Membership(initial: old).moving(to: new))
     }
 
-    @Test func aHealthyClusterIsLeftAlone() {
+    @Test func aHealthyClusterNeedsNoMoves() {
         var planner = MovePlanner()
         for count in 1...9 { #expect(planner.plan(input(initial(count), planned(count))).isEmpty) }
     }
 
-    @Test func aDownNodeIsWaitedForAndALostOneReplaced() {
-        var planner = MovePlanner(limit: 4)
+    @Test func aNodeIsReplacedOnlyAfterItIsDeclaredFailed() {
+        var planner = MovePlanner(maximumMoves: 4)
         #expect(planner.plan(input(initial(4), planned(4, down: [2]))).isEmpty)
         let steps = planner.plan(input(initial(4), planned(4, lost: [2])))
         #expect(steps.count == 4, "no more than the limit")
@@ -46,16 +46,16 @@ import Testing
     }
 
     @Test func noNodeReceivesOrSendsMoreThanItsLimit() {
-        var planner = MovePlanner(limit: 32, limitPerNode: 2)
+        var planner = MovePlanner(maximumMoves: 32, maximumMovesPerNode: 2)
         let partitions = initial(6, partitions: 64)
         var turn = input(partitions, planned(7))
         turn.leaders = partitions.map {
-            MovePlanner.Leader(epoch: $0.epoch, isSynced: true, node: $0.members[0])
+            MovePlanner.LeaderStatus(epoch: $0.epoch, isSynced: true, node: $0.members[0])
         }
         let added = planner.plan(turn)
         let newcomers = added.filter { $0.membership.isJoint }
         #expect(newcomers.count == 2, "the new node receives all copies")
-        #expect(planner.waiting > 16)
+        #expect(planner.waitingCount > 16)
 
         turn.nodes = planned(6, lost: [1])
         let repairs = planner.plan(turn)
@@ -69,25 +69,25 @@ import Testing
         }
         #expect(!repairs.isEmpty)
         let corrupt = partitions.count { $0.contains(NodeID(1)) }
-        #expect(repairs.count + planner.waiting == corrupt)
+        #expect(repairs.count + planner.waitingCount == corrupt)
     }
 
-    @Test func movesUnderWayCountAfterARestart() throws {
+    @Test func movesInProgressCountTowardsTheLimitAfterARestart() throws {
         let moving = try move(ids(1, 2, 3), to: ids(1, 3, 4))
-        var planner = MovePlanner(limit: 8, limitPerNode: 1)
+        var planner = MovePlanner(maximumMoves: 8, maximumMovesPerNode: 1)
         let steps = planner.plan(
             input([moving, Membership(initial: ids(1, 2, 3))], planned(4, lost: [2]), synced: false))
         #expect(steps.isEmpty, "node 4 receives a copy already")
-        #expect(planner.waiting == 1)
+        #expect(planner.waitingCount == 1)
     }
 
     @Test func aRepairIsRevertedAfterARestartToo() throws {
         let moving = try move(ids(1, 2, 3), to: ids(1, 3, 4))
-        var planner = MovePlanner(repairing: [0])
+        var planner = MovePlanner(repairingPartitions: [0])
         #expect(planner.plan(input([moving], planned(4), synced: false)).map(\.kind) == [.revert])
     }
 
-    @Test func anAlarmStopsStartsButNotEnds() throws {
+    @Test func anAlarmBlocksNewMovesButLetsRunningMovesFinish() throws {
         var planner = MovePlanner()
         #expect(planner.plan(input(initial(4), planned(4, lost: [2]), halted: true)).isEmpty)
         let moving = try move(ids(1, 2, 3), to: ids(1, 3, 4))
@@ -95,23 +95,23 @@ import Testing
         #expect(steps.map(\.kind) == [.finish])
     }
 
-    @Test func aMoveEndsOnlyWhenTheLeaderOfThatEpochIsSynced() throws {
+    @Test func aMoveFinishesOnlyWhenTheLeaderOfItsEpochIsSynced() throws {
         var planner = MovePlanner()
         let moving = try move(ids(1, 2, 3), to: ids(1, 3, 4))
         #expect(planner.plan(input([moving], planned(4, lost: [2]), synced: false)).isEmpty)
         var stale = input([moving], planned(4, lost: [2]))
-        stale.leaders = [MovePlanner.Leader(epoch: moving.epoch - 1, isSynced: true)]
+        stale.leaders = [MovePlanner.LeaderStatus(epoch: moving.epoch - 1, isSynced: true)]
         #expect(planner.plan(stale).isEmpty)
         let steps = planner.plan(input([moving], planned(4, lost: [2])))
         #expect(steps.map(\.membership) == [moving.finishingMove()])
     }
 
-    @Test func aMoveEndsOnlyWhenANewMemberThatIsUpIsFilled() throws {
+    @Test func aMoveFinishesOnlyAfterALiveNewMemberHasCaughtUp() throws {
         let moving = try move(ids(1, 2, 3), to: ids(1, 3, 4))
         func plan(_ nodes: [MovePlanner.Node], lagging: [NodeID]) -> [MovePlanner.Step.Kind] {
             var planner = MovePlanner()
             var turn = input([moving], nodes)
-            turn.leaders = [MovePlanner.Leader(epoch: moving.epoch, isSynced: true, lagging: lagging)]
+            turn.leaders = [MovePlanner.LeaderStatus(epoch: moving.epoch, isSynced: true, lagging: lagging)]
             return planner.plan(turn).map(\.kind)
         }
         #expect(plan(planned(4, lost: [2]), lagging: ids(4)) == [])
@@ -126,15 +126,15 @@ import Testing
         #expect(steps.isEmpty)
     }
 
-    @Test func theMostEndangeredPartitionComesFirst() throws {
-        var planner = MovePlanner(limit: 1)
+    @Test func thePartitionMostAtRiskIsRepairedFirst() throws {
+        var planner = MovePlanner(maximumMoves: 1)
         let partitions = [Membership(initial: ids(1, 4, 5, 6, 7)), Membership(initial: ids(1, 2, 3, 4, 5))]
         var turn = input(partitions, planned(8, lost: [1], down: [2]))
         turn.policy = try ReplicationPolicy(replicas: 5, write: 3, read: 3)
         #expect(planner.plan(turn).map(\.partition) == [1])
     }
 
-    @Test func aRepairIsRevertedWhenTheLostMemberReturns() throws {
+    @Test func aRepairIsRevertedWhenTheFailedMemberReturns() throws {
         var planner = MovePlanner()
         let stable = [Membership(initial: ids(1, 2, 3))]
         let start = try #require(planner.plan(input(stable, planned(4, lost: [2]))).first)
@@ -156,7 +156,7 @@ import Testing
         #expect(steps.map(\.kind) == [.revert])
     }
 
-    @Test func aTargetThatDiesIsReplacedAndThePreviousSetStays() throws {
+    @Test func aFailedMoveTargetIsReplacedAndThePreviousMembersAreKept() throws {
         var planner = MovePlanner()
         let moving = try move(ids(1, 2, 3), to: ids(1, 3, 4))
         let steps = planner.plan(input([moving], planned(5, lost: [2, 4]), synced: false))
@@ -167,7 +167,7 @@ import Testing
         #expect(step.membership.epoch == 3)
     }
 
-    @Test func aMemberOfBeforeIsPreferredToACopy() throws {
+    @Test func aPreviousMemberIsPreferredToBuildingANewReplica() throws {
         var planner = MovePlanner()
         let moving = try move(ids(1, 2, 3), to: ids(1, 2, 4))
         // 2 dies in both sets; 3, which was to leave, has the data.
@@ -175,28 +175,28 @@ import Testing
         #expect(Set(try #require(steps.first).membership.members) == Set(ids(1, 3, 4)))
     }
 
-    @Test func aReplacedIdentityCountsAsLost() throws {
+    @Test func aMemberWhoseNodeIDWasReplacedIsTreatedAsFailed() throws {
         var planner = MovePlanner()
         let steps = planner.plan(input([Membership(initial: ids(1, 9, 3))], planned(3)))
         #expect(steps.map(\.kind) == [.start(.repair)])
         #expect(Set(try #require(steps.first).membership.members) == Set(ids(1, 2, 3)))
     }
 
-    @Test func repairsGoBeforeDrainsAndDrainsBeforeBalance() {
-        var planner = MovePlanner(limit: 2)
+    @Test func repairsPrecedeDrainsAndDrainsPrecedeRebalancing() {
+        var planner = MovePlanner(maximumMoves: 2)
         let partitions = [Membership(initial: ids(2, 3, 4)), Membership(initial: ids(1, 3, 4))]
         let steps = planner.plan(input(partitions, planned(6, lost: [1], draining: [2])))
         #expect(steps.map(\.kind) == [.start(.repair), .start(.drain)])
         #expect(steps.map(\.partition) == [1, 0])
     }
 
-    @Test func balancingWaitsForCalm() {
+    @Test func rebalancingWaitsUntilTheClusterIsStable() {
         var planner = MovePlanner()
         let partitions = initial(4)
         #expect(!planner.plan(input(partitions, planned(5))).isEmpty)
         #expect(planner.plan(input(partitions, planned(5, down: [3]))).isEmpty)
         var young = planned(5)
-        young[4].isSettled = false
+        young[4].isStable = false
         #expect(planner.plan(input(partitions, young)).isEmpty)
         var leaderless = input(partitions, planned(5))
         leaderless.leaders[7] = nil
@@ -205,7 +205,7 @@ import Testing
 
     @Test(arguments: 4...12)
     func aNewNodeGetsItsShareInBoundedRounds(count: Int) {
-        var planner = MovePlanner(limit: 8)
+        var planner = MovePlanner(maximumMoves: 8)
         var partitions = initial(count, partitions: 64)
         let all = planned(count + 1)
         for _ in 0..<200 {

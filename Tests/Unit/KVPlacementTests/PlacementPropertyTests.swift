@@ -23,20 +23,20 @@ import Testing
                 let zone = number <= zones ? number - 1 : zones == 0 ? 0 : random.next(below: zones)
                 return PlacementNode(
                     id: NodeID(UInt32(number)), zone: zones == 0 ? "" : "zone\(zone)",
-                    weight: hasWeights ? weights[random.next(below: weights.count)] : PlacementNode.standardWeight)
+                    weight: hasWeights ? weights[random.next(below: weights.count)] : PlacementNode.defaultWeight)
             }
             let partitions = 16 << random.next(below: 3)
             before = Assignment.initial(
                 nodes: Array(nodes.prefix(first)), partitions: partitions, replicas: replicas)
             if first > replicas + 1, random.next(below: 2) == 0 {
                 let gone = random.next(below: first)
-                nodes[gone].keeps = false
-                nodes[gone].accepts = false
+                nodes[gone].keepsReplicas = false
+                nodes[gone].acceptsReplicas = false
                 nodes[gone].isLive = random.next(below: 2) == 0
             }
         }
 
-        var zones: Int { Set(nodes.filter(\.keeps).map(\.zone)).count }
+        var zones: Int { Set(nodes.filter(\.keepsReplicas).map(\.zone)).count }
 
         func zones(of members: [NodeID]) -> Int {
             Set(members.compactMap { member in nodes.first { $0.id == member }?.zone }).count
@@ -54,28 +54,28 @@ import Testing
     }
 
     @Test(arguments: 1...40)
-    func everySetIsWholeAndOnNodesThatStay(seed: Int) {
+    func everyReplicaSetIsCompleteAndOnRemainingNodes(seed: Int) {
         for hasZones in [false, true] {
             let it = Case(seed: seed, hasZones: hasZones, hasWeights: seed % 2 == 0)
             for members in it.after() {
                 #expect(members.count == it.replicas && Set(members).count == it.replicas)
-                #expect(members.allSatisfy { member in it.nodes.contains { $0.id == member && $0.keeps } })
+                #expect(members.allSatisfy { member in it.nodes.contains { $0.id == member && $0.keepsReplicas } })
             }
         }
     }
 
     @Test(arguments: 1...40)
-    func replicasAreApartInAsManyZonesAsThereAre(seed: Int) {
+    func replicasAreSpreadOverAsManyZonesAsPossible(seed: Int) {
         let it = Case(seed: seed, hasZones: true, hasWeights: seed % 2 == 0)
         for members in it.after() { #expect(it.zones(of: members) == min(it.replicas, it.zones)) }
     }
 
     @Test(arguments: 1...40)
-    func noReplicaCouldMoveForABetterBalance(seed: Int) {
+    func noFurtherReplicaMoveWouldImproveTheBalance(seed: Int) {
         let it = Case(seed: seed, hasZones: false, hasWeights: seed % 2 == 0)
         let after = it.after()
         let load = loads(after, it.nodes)
-        let staying = it.nodes.indices.filter { it.nodes[$0].keeps }
+        let staying = it.nodes.indices.filter { it.nodes[$0].keepsReplicas }
         if seed % 2 == 1 { #expect(spread(staying.map { load[$0] }) <= 1) }
         for old in staying {
             for new in staying where improvesBalance(load, it.nodes, old, new) {
@@ -88,11 +88,11 @@ import Testing
     }
 
     @Test(arguments: 1...40)
-    func noNodeBothGivesAndGets(seed: Int) {
+    func noNodeBothLosesAndGainsReplicas(seed: Int) {
         // Without zones, only the replicas that the emptier nodes lack are copied.
         let it = Case(seed: seed, hasZones: false, hasWeights: seed % 2 == 0)
         let repaired = Assignment.repaired(it.before, nodes: it.nodes, replicas: it.replicas)
-        let lost = it.before.joined().count { member in it.nodes.contains { $0.id == member && !$0.keeps } }
+        let lost = it.before.joined().count { member in it.nodes.contains { $0.id == member && !$0.keepsReplicas } }
         #expect(copies(from: it.before, to: repaired) == lost, "a repair replaces what is lost")
         let after = Assignment.balanced(repaired, nodes: it.nodes, replicas: it.replicas)
         let gained = zip(loads(repaired, it.nodes), loads(after, it.nodes)).reduce(0) { $0 + max(0, $1.1 - $1.0) }
@@ -106,7 +106,7 @@ import Testing
         let it = Case(seed: seed, hasZones: false, hasWeights: seed % 2 == 0)
         let after = it.after()
         let leads = leads(after, it.nodes)
-        let staying = it.nodes.indices.filter { it.nodes[$0].keeps }
+        let staying = it.nodes.indices.filter { it.nodes[$0].keepsReplicas }
         if seed % 2 == 1 { return #expect(spread(staying.map { leads[$0] }) <= 1) }
         for old in staying {
             for new in staying where improvesBalance(leads, it.nodes, old, new) {
@@ -117,7 +117,7 @@ import Testing
     }
 
     @Test(arguments: 1...40)
-    func whatIsBalancedIsLeftAlone(seed: Int) {
+    func aBalancedAssignmentIsUnchanged(seed: Int) {
         let it = Case(seed: seed, hasZones: seed % 3 == 0, hasWeights: seed % 2 == 0)
         let after = it.after()
         #expect(Assignment.balanced(after, nodes: it.nodes, replicas: it.replicas) == after)
@@ -136,7 +136,7 @@ import Testing
         #expect(hash == 4_501_522_184_104_659_741)
     }
 
-    @Test func aNodeOfDoubleWeightHoldsAndLeadsTwiceAsMuch() {
+    @Test func aNodeOfDoubleWeightGetsTwiceTheReplicasAndLeaderships() {
         var all = nodes(5)
         all[4].weight = 200
         let sets = Assignment.initial(nodes: all, partitions: 60, replicas: 3)

@@ -15,7 +15,7 @@ import Testing
             leaders: [
                 .init(epoch: membership.epoch, isSynced: true, node: NodeID(2), lagging: lagging.map { NodeID($0) })
             ])
-        input.quarantined[0] = Set(corrupt.map { NodeID($0) })
+        input.quarantinedNodes[0] = Set(corrupt.map { NodeID($0) })
         var planner = MovePlanner()
         return planner.plan(input).first?.membership
     }
@@ -30,7 +30,7 @@ import Testing
         #expect(next(leaving, corrupt: [], down: [1]) == joining, "also after a restart of the controller")
     }
 
-    @Test func `a corrupt replica stays while the others can't replace it`() {
+    @Test func `a corrupt replica is kept while its peers cannot rebuild it`() {
         #expect(next(whole, corrupt: [1], down: [3]) == nil)
         #expect(next(whole, corrupt: [1, 2, 3]) == nil)
         #expect(next(Membership(initial: [NodeID(1)]), corrupt: [1]) == nil)

@@ -8,7 +8,7 @@ import Testing
     private func zone(_ node: UInt32) -> String { "rack/m\((node + 1) / 2)" }
 
     private func nodes(_ count: UInt32) -> [PlacementNode] {
-        (1...count).map { PlacementNode(id: NodeID($0), zone: zone($0)).excludingSiblings(true) }
+        (1...count).map { PlacementNode(id: NodeID($0), zone: zone($0)).withZoneIsolation(true) }
     }
 
     private func step(
@@ -21,13 +21,13 @@ import Testing
                 id: NodeID(number), zone: zone(number),
                 condition: lost.contains(number) ? .lost : full.contains(number) ? .suspect : .up,
                 isDraining: draining.contains(number))
-            node.excludesSiblings = true
+            node.isZoneIsolated = true
             return node
         }
         var input = MovePlanner.Input(
             partitions: [target.flatMap { start.moving(to: ids($0)) } ?? start], nodes: nodes, policy: .standard,
             leaders: [nil])
-        if !corrupt.isEmpty { input.quarantined[0] = Set(ids(corrupt)) }
+        if !corrupt.isEmpty { input.quarantinedNodes[0] = Set(ids(corrupt)) }
         var planner = MovePlanner()
         return planner.plan(input).first
     }
@@ -46,11 +46,11 @@ import Testing
         #expect(members(step(from: [1, 3, 5], lost: [1, 2], draining: [3])) == [1, 4, 5])
     }
 
-    @Test func aLeavingMemberStaysIfItsZoneIsFree() {
+    @Test func aDrainingMemberIsKeptIfNoOtherMemberIsInItsZone() {
         #expect(members(step(from: [1, 3, 5], draining: [1, 3], full: [4])) == [2, 3, 5])
     }
 
-    @Test func aRedirectedMoveDoesNotTakeBackASibling() {
+    @Test func aRetargetedMoveDoesNotReuseAPreviousMemberInAnOccupiedZone() {
         #expect(members(step(from: [1, 3, 5], movingTo: [2, 3, 5], lost: [3])) == [2, 4, 5])
     }
 
@@ -59,10 +59,10 @@ import Testing
         #expect(next?.kind == .revert && members(next) == [1, 3, 5])
     }
 
-    @Test func aCrowdedSetIsSeparatedButNeverShrinksOrCrowdsAnotherZone() {
+    @Test func replicasThatShareAZoneAreSeparatedWithoutShrinkingTheSetOrSharingAnotherZone() {
         let crowded: [[NodeID]] = Array(repeating: ids([1, 2, 3]), count: 4)
         let separated = Assignment.balanced(crowded, nodes: nodes(6), replicas: 3)
-        #expect(!separated.contains(where: ZoneIsolation(nodes(6)).isCrowded))
+        #expect(!separated.contains(where: ZoneIsolation(nodes(6)).hasSharedZone))
         let kept = Assignment.balanced(crowded, nodes: nodes(4), replicas: 3)
         #expect(kept.allSatisfy { $0.count == 3 && Set($0).isSuperset(of: ids([1, 2])) })
         #expect(step(from: [1, 2, 3], lost: [1, 5, 6]) == nil)

@@ -21,7 +21,7 @@ import Testing
     }()
 
     /// Covers the lengths around which the work is split into lanes or folded, and multiples of those.
-    @Test("any length gives the checksum of the definition, from any address")
+    @Test("the checksum matches the reference implementation at any length and alignment")
     func lengths() {
         for length in [
             0, 1, 7, 8, 9, 127, 128, 129, 191, 192, 193, 200, 383, 384, 385, 511, 512, 513, 767, 768, 1023, 1024, 3071,
@@ -44,7 +44,7 @@ import Testing
         }
     }
 
-    @Test("copying and checking at once copies, checks, and leaves the bytes around the copy alone")
+    @Test("a combined copy and checksum is correct and does not touch the surrounding bytes")
     func copies() {
         for length in Array(0..<600) + [1023, 1024, 1087, 4096, 12_288, 12_289, 19_000] {
             var target = [UInt8](repeating: 0xEE, count: length + 64)
@@ -64,7 +64,7 @@ import Testing
         }
     }
 
-    @Test("a verified record is the record, and any flipped bit is noticed", arguments: [0, 1, 100, 12_288, 15_000])
+    @Test("verification returns an intact record and detects a flipped bit", arguments: [0, 1, 100, 12_288, 15_000])
     func verified(length: Int) throws {
         let key = try Key("a key")
         let value = Array(ChecksumTests.noise[..<length])
@@ -86,7 +86,7 @@ import Testing
         #expect(RecordHeader(tombstone).verifiedRecord(of: key, value: empty) == tombstone)
     }
 
-    @Test("a batch is legal when each operation is")
+    @Test("a batch is valid only if every operation is valid")
     func batches() throws {
         let key = try Key("k")
         let record = Record(key: key, version: .zero, value: [1, 2, 3])

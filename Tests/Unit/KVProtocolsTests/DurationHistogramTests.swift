@@ -6,7 +6,7 @@ import Testing
         durations.reduce(into: DurationHistogram(bounds: [100, 200, 1_000])) { $0.record($1) }
     }
 
-    @Test func `a bound belongs to the bucket below it`() {
+    @Test func `a bucket's upper bound is inclusive`() {
         let histogram = histogram([0, 100, 101, 200, 201, 1_000, 1_001])
         #expect(histogram.buckets == [2, 2, 2, 1])
         #expect(histogram.count == 7 && histogram.sum == 2_603)
@@ -19,7 +19,7 @@ import Testing
         #expect(self.histogram([]).quantile(0.5) == nil)
     }
 
-    @Test func `an earlier copy is subtracted`() {
+    @Test func `an earlier snapshot of the histogram can be subtracted`() {
         #expect(histogram([50, 150, 5_000]).since(histogram([50])) == histogram([150, 5_000]))
     }
 

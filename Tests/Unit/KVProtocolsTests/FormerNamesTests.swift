@@ -3,7 +3,7 @@ import Testing
 
 /// Code that was written for an earlier release still compiles, with the same meaning.
 @Suite struct FormerNamesTests {
-    @Test func `a membership was called configuration`() {
+    @Test func `the deprecated name Configuration still works for Membership`() {
         let program: any Program = MembershipProgram()
         let isTheSame = program.run()
         #expect(isTheSame)

@@ -53,7 +53,7 @@ import Testing
     }
 
     @Test(arguments: Recording.all)
-    func `heartbeats and their answers are read and said again`(recording: Recording) throws {
+    func `recorded heartbeats and replies survive decoding and re-encoding`(recording: Recording) throws {
         let level = recording.level
         let beat = try compare(Heartbeat.self, "heartbeat.json", in: recording)
         #expect(beat.level ?? ClusterLevel.oldest == level)
@@ -90,7 +90,7 @@ import Testing
         #expect(try compare([BackendChange.State].self, "states", bytes: states) == [.running, .finished, .failed])
     }
 
-    @Test func `the reply to a node that leaves has fixed names`() throws {
+    @Test func `the reply to a departing node has fixed field names`() throws {
         let text = """
             {"verdict":"welcome","reason":"","cluster":1,"node":2,"departure":{"state":"rejected","detail":"a"}}
             """
@@ -115,7 +115,7 @@ import Testing
 
     /// Before a release that raises `ClusterLevel.newest`, the documents of the new level must be recorded.
     @Test(arguments: ClusterLevel.oldest...ClusterLevel.newest)
-    func `every level was recorded`(level: Int) throws {
+    func `every level has golden files`(level: Int) throws {
         for name in [
             "frames.txt", "messages.txt", "heartbeat.json", "controller/controller_state.json", "stopped.tar.gz",
             "killed.tar.gz", "all.kvsnap",

@@ -16,7 +16,7 @@ import Testing
         #expect(try JSONDecoder().decode(Message.self, from: JSONEncoder().encode(message)) == message)
     }
 
-    @Test func `every member of a heartbeat arrives`() throws {
+    @Test func `every heartbeat field survives a round trip`() throws {
         var heartbeat = Heartbeat(
             name: "worker1", node: NodeID(1), cluster: 2, incarnation: 3, boot: 4, durable: 5, address: "127.0.0.1:1",
             peerAddress: "127.0.0.1:2", zone: "a", mapEpoch: 6, backend: "lmdb", health: .init(ok: true, reasons: []),
@@ -77,7 +77,7 @@ import Testing
         #expect(try JSONDecoder().decode(Heartbeat.self, from: JSONEncoder().encode(heartbeat)).certificateStart == nil)
     }
 
-    @Test func `every member of a reply arrives`() throws {
+    @Test func `every reply field survives a round trip`() throws {
         let map = ClusterMap(cluster: 1, name: "demo", epoch: 2, policy: .standard, nodes: [], partitions: [], level: 6)
         var reply = HeartbeatReply(
             verdict: .welcome, reason: "because", cluster: 1, node: NodeID(2), map: map, nextMilliseconds: 3)

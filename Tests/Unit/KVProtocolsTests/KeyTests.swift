@@ -2,7 +2,7 @@ import KVProtocols
 import Testing
 
 @Suite struct KeyTests {
-    @Test("slots are those of Redis Cluster")
+    @Test("slots match those of Redis Cluster")
     func slots() throws {
         // CRC16 of "123456789" is 0x31C3 in the Redis Cluster specification. The other values come from
         // `CLUSTER KEYSLOT`.
@@ -12,7 +12,7 @@ import Testing
         #expect(Slot(of: try Key("hello")).rawValue == 866)
     }
 
-    @Test("a hash tag alone decides the slot")
+    @Test("only the hash tag determines the slot")
     func tags() throws {
         func slot(_ text: String) throws -> Slot { Slot(of: try Key(text)) }
         #expect(try slot("{user1000}.following") == slot("user1000"))

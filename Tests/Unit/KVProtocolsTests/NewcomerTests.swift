@@ -11,18 +11,20 @@ import Testing
             previousQuorum: previousQuorum)
     }
 
-    @Test(arguments: [1, 2, 3]) func `an ordinary move is reverted, however few replicas it had`(count: Int) throws {
+    @Test(arguments: [1, 2, 3]) func `an ordinary move to a full node is reverted, even with few previous replicas`(
+        count: Int
+    ) throws {
         let (previous, quorum) = (Array(ids(1, 2, 3).prefix(count)), ReplicationPolicy.standard.quorum)
         let membership = move(from: previous, to: ids(1, 4, 5), previousQuorum: quorum)
-        let next = try #require(membership.withoutNewcomers([NodeID(4)]))
+        let next = try #require(membership.withoutAddedMembers([NodeID(4)]))
         #expect(next.members == previous && !next.isJoint && next.quorum == quorum && next.epoch == 3)
-        #expect(membership.withoutNewcomers([NodeID(1)]) == nil)
+        #expect(membership.withoutAddedMembers([NodeID(1)]) == nil)
     }
 
-    @Test func `a recovery continues with the other replicas, if one of them has the data`() throws {
+    @Test func `a recovery continues without a full node if a remaining member has the data`() throws {
         let membership = move(from: ids(1), to: ids(1, 4, 5), previousQuorum: .recovery)
-        let next = try #require(membership.withoutNewcomers([NodeID(4)]))
+        let next = try #require(membership.withoutAddedMembers([NodeID(4)]))
         #expect(next.members == ids(1, 5) && next.previous == ids(1) && next.previousQuorum == .recovery)
-        #expect(move(from: ids(1), to: ids(4, 5), previousQuorum: .recovery).withoutNewcomers([NodeID(4)]) == nil)
+        #expect(move(from: ids(1), to: ids(4, 5), previousQuorum: .recovery).withoutAddedMembers([NodeID(4)]) == nil)
     }
 }

@@ -16,7 +16,7 @@ import Testing
         #expect(CRC32C.checksum([]) == 0)
     }
 
-    @Test("a checksum in pieces is that of the whole")
+    @Test("an incremental checksum equals the one-shot checksum")
     func pieces() {
         let bytes = (0..<100).map { UInt8($0 &* 7 & 0xFF) }
         for cut in 0...100 {
@@ -30,7 +30,7 @@ import Testing
         #expect(number.value == CRC32C.checksum([1, 2, 3, 4, 5, 6, 7, 8]))
     }
 
-    @Test("a header survives its 38 bytes", arguments: [nil, [], [1, 2, 3]] as [[UInt8]?])
+    @Test("a header round-trips through its 38-byte encoding", arguments: [nil, [], [1, 2, 3]] as [[UInt8]?])
     func header(value: [UInt8]?) throws {
         let record = Record(key: try Key("k"), version: version, value: value, expiresAt: .max)
         let header = RecordHeader(record)
@@ -50,7 +50,7 @@ import Testing
         #expect(header.bytes == expected)
     }
 
-    @Test("bytes that are no header are refused")
+    @Test("an invalid header is rejected")
     func malformed() throws {
         var bytes = RecordHeader(Record(key: try Key("k"), version: version, value: [])).bytes
         #expect(bytes.dropLast().withUnsafeBytes { RecordHeader($0) } == nil)
@@ -95,7 +95,7 @@ import Testing
         #expect(version(1, 2, 3).description == "1.2.3")
     }
 
-    @Test("the text form of a version is read back, and nothing else is")
+    @Test("a version round-trips through text, and malformed text is rejected")
     func text() {
         #expect(Version(version.description) == version)
         for text in [

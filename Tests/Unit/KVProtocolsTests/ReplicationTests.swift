@@ -4,7 +4,7 @@ import Testing
 @Suite struct ReplicationTests {
     private func nodes(_ numbers: UInt32...) -> [NodeID] { numbers.map { NodeID($0) } }
 
-    @Test("a policy that could miss the newest write is refused")
+    @Test("a policy that could miss the newest write is rejected")
     func rules() throws {
         #expect(throws: PolicyError.disjoint(read: 1, write: 2, replicas: 3)) {
             try ReplicationPolicy(replicas: 3, write: 2, read: 1)
@@ -16,7 +16,7 @@ import Testing
         #expect(try ReplicationPolicy(replicas: 3, write: 2, read: 2) == .standard)
     }
 
-    @Test("quorums meet in member sets of every size")
+    @Test("read and write quorums intersect in member sets of every size")
     func quorums() throws {
         for replicas in 1...9 {
             for write in 1...replicas {
@@ -44,7 +44,7 @@ import Testing
         #expect(finished.joinEpoch(of: NodeID(3)) == nil && finished.joinEpoch(of: NodeID(4)) == 2)
     }
 
-    @Test("a move may change its mind about the new members only")
+    @Test("retargeting a move changes only the new members")
     func changingMind() throws {
         let moving = try #require(Membership(initial: nodes(1, 2, 3)).moving(to: nodes(1, 2, 4)))
         let other = try #require(moving.moving(to: nodes(1, 2, 5)))
@@ -57,7 +57,7 @@ import Testing
         #expect(again.joinEpoch(of: NodeID(4)) == 4)
     }
 
-    @Test("a change of order alone is no move, and no change is none")
+    @Test("reordering members is not a move, and an identical member list is a no-op")
     func order() throws {
         let first = Membership(initial: nodes(1, 2, 3))
         #expect(first.moving(to: nodes(1, 2, 3)) == nil)
@@ -97,7 +97,7 @@ import Testing
             PartitionDigest.hash(keys[0], version(1), seed: 1) != PartitionDigest.hash(keys[0], version(1), seed: 2))
     }
 
-    @Test("a digest is made of exactly its buckets")
+    @Test("a digest requires the exact number of buckets")
     func buckets() {
         #expect(PartitionDigest(buckets: [1, 2]) == nil)
         #expect(PartitionDigest(buckets: PartitionDigest().buckets) == PartitionDigest())

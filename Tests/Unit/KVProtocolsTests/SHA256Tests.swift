@@ -2,14 +2,14 @@ import KVProtocols
 import Testing
 
 @Suite struct SHA256Tests {
-    @Test func `the standard's examples come out right`() {
+    @Test func `digests match the standard test vectors`() {
         let examples = [
             "": "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
             "abc": "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad",
             "abcdbcdecdefdefgefghfghighijhijkijkljklmklmnlmnomnopnopq":
                 "248d6a61d20638b8e5c026930c3e6039a33ce45964ff2167f6ecedd419db06c1",
         ]
-        for (text, digest) in examples { #expect(SHA256.hexadecimal(Array(text.utf8)) == digest) }
+        for (text, digest) in examples { #expect(SHA256.hexDigest(Array(text.utf8)) == digest) }
     }
 
     /// The expected digests were computed by OpenSSL.
@@ -22,9 +22,9 @@ import Testing
         (120, "f52b23db1fbb6ded89ef42a23ce0c8922c45f25c50b568a93bf1c075420bbb7c"),
         (1_000, "4e4c294b331f7a2099a379bec34b9f9fc03dc46ab465d998f4d683da53487e6d"),
     ])
-    func `padding fits at every end of a block`(length: Int, digest: String) {
+    func `padding is correct around block boundaries`(length: Int, digest: String) {
         let message = (0..<length).map { UInt8($0 % 251) }
-        #expect(SHA256.hexadecimal(message) == digest)
+        #expect(SHA256.hexDigest(message) == digest)
         #expect(SHA256.digest(message).count == SHA256.byteCount)
     }
 }

@@ -55,7 +55,7 @@ import Testing
         #expect(reader.text == nil && first.batches.count == attempts + 1)
     }
 
-    @Test func aNewcomerDoesNotOvertakeAWokenReader() {
+    @Test func aNewReaderDoesNotOvertakeAWokenReader() {
         let readers = block(on: first)
         first.fate = .delayed
         second.run("XADD x * job a")

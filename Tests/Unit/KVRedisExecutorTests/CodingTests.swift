@@ -13,21 +13,23 @@ import Testing
         .flushed(Flushes(bits: 9), .selected([10], database: 11)),
     ]
     private static let poll = ListenerMessage(
-        database: "d", sender: 1, cancelledWaiters: [2], body: .poll(Poll(session: 3, received: 4, address: "h:1")))
+        database: "d", sender: 1, cancelledWaiters: [2],
+        body: .poll(Poll(session: 3, receivedEventCount: 4, address: "h:1")))
     private static let news = PollReply(
         session: 1, offset: 2, events: [.wake(waiter: 3), .message(channel: [4], [5])],
-        listeners: [ListenerAddress(address: "h:1", isAtLeader: true)])
+        listeners: [ListenerAddress(address: "h:1", isOnLeaderNode: true)])
 
     private static var batch: ListenerMessage {
         var pop = Request(.call(Request.Call(words: "BRPOP queue 0")), database: 3, version: .resp3)
-        (pop.waiter, pop.resumePosition) = (Request.Waiter(id: 9, ticket: 1 << 60, isLast: true), [1, 2])
+        (pop.waiter, pop.resumePosition) = (Request.Waiter(id: 9, ticket: 1 << 60, isFinalAttempt: true), [1, 2])
         let steps: [Request.Step] = [.call(Request.Call(words: "GET a")), .responded([3])]
         let requests = [
             pop, Request(.transaction(steps, watches: [Request.Watch(database: 1, key: [4], version: version)])),
             Request(.watch([[5], []]), isWritePermitted: false), Request(.responded([6])),
             Request(.subscribe([(Topic([7], isPattern: true), 8)])),
         ]
-        let batch = Batch(mode: .repeated, number: 1 << 40, sentAt: 1 << 41, valueBytes: 1 << 20, requests: requests)
+        let batch = Batch(
+            mode: .resent, number: 1 << 40, sentAt: 1 << 41, maximumValueBytes: 1 << 20, requests: requests)
         return ListenerMessage(database: "d", sender: .max, cancelledWaiters: [], body: .batch(batch))
     }
 
@@ -72,7 +74,7 @@ import Testing
         #expect(reply.starts(with: "-ERR unknown command 'XRPOP'".utf8))
     }
 
-    @Test func theExecutorResponsesEveryCorruptMessageOnce() {
+    @Test func theExecutorRespondsToEveryCorruptMessageOnce() {
         var (random, partition) = (SplitMix64(seed: 1), FakePartition())
         var (responses, rejections) = (Array(repeating: 0, count: 1_500), 0)
         for index in responses.indices {
@@ -80,7 +82,7 @@ import Testing
             (message.database, message.sender) = ("test", UInt64(index % 8))
             partition.application.receive(Self.corruption(message.encoded, &random), isLocal: false) {
                 responses[index] += 1
-                if $0 == .refused(.failed) { rejections += 1 }
+                if $0 == .rejected(.failed) { rejections += 1 }
             }
             partition.run(for: 5)
             if index % 100 == 99 {

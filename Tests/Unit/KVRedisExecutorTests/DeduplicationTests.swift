@@ -24,7 +24,7 @@ import Testing
         #expect(partition.records.isEmpty)
     }
 
-    @Test func aNewLeaderResponsesFromARecordInSeveralParts() {
+    @Test func aNewLeaderRespondsFromAMultipartRecord() {
         let (listener, value) = (partition.addListener(valueBytes: 4_096), String(repeating: "x", count: 4_000))
         listener.run("MSET a \(value) b \(value) c \(value)")
         listener.nextFates = [.responseLost]
@@ -45,13 +45,13 @@ import Testing
         listener.nextFates = [.responseLost]
         let result = listener.start("GET a", "INCR count")
         partition.run { partition.stored("!d/").count == 2 }
-        partition.records[FakePartition.layout.deduplication(sender: 0xA0, part: 1)] = nil
+        partition.records[FakePartition.layout.deduplicationKey(sender: 0xA0, part: 1)] = nil
         partition.run(for: 1_000)
         #expect(result.text == "uncertain")
         #expect(listener.run("INCR count") == ":2")
     }
 
-    @Test func aLateAttemptHasNoEffectAfterItsBatchWasResponded() {
+    @Test func aLateAttemptHasNoEffectAfterItsBatchGotAResponse() {
         let listener = partition.addListener()
         listener.nextFates = [.delayed]
         #expect(listener.run("LPOP queue") == "$-1")
@@ -70,7 +70,7 @@ import Testing
         #expect(listener.run("EXISTS a") == ":0")
     }
 
-    @Test func aResentBatchBlanksItsCancelledRequests() {
+    @Test func aResentBatchSkipsItsCancelledRequests() {
         let listener = partition.addListener()
         listener.nextFates = [.delayed]
         let (first, second) = (listener.start("INCR a", "INCR a"), listener.start("INCRBY a 10"))

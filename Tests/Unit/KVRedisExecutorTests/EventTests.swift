@@ -49,7 +49,7 @@ import Testing
         #expect(jobs(waiters) == ["a", "b", "c", nil])
     }
 
-    @Test func aNewcomerDoesNotOvertakeAWokenWaiter() {
+    @Test func aNewWaiterDoesNotOvertakeAWokenWaiter() {
         let waiters = block(on: first)
         first.fate = .delayed
         second.run("RPUSH queue a")
@@ -67,7 +67,7 @@ import Testing
         #expect(jobs(waiters) == [nil, "a"])
     }
 
-    @Test func anUnreachableWaiterHoldsUpTheOthersForOneSecond() {
+    @Test func anUnreachableWaiterDelaysOtherWaitersForOneSecond() {
         let waiters = block(on: first, second)
         first.fate = .delayed
         second.run("RPUSH queue a")
@@ -95,7 +95,7 @@ import Testing
         #expect(waiters[0].text == "*-1")
     }
 
-    @Test func aLateReportDoesNotUndoASubscription() {
+    @Test func aDelayedSubscriptionUpdateDoesNotUndoANewerSubscription() {
         let inbox = Inbox()
         first.nextFates = [.delayed]
         first.client.announce([Self.topic])

@@ -11,7 +11,7 @@ import Testing
 
     @Test func aRejectedWriteIsRetriedUntilItsDeadline() {
         let listener = partition.addListener()
-        listener.fate = .responded(.refused(.electing))
+        listener.fate = .responded(.rejected(.electing))
         let result = listener.start("INCR a")
         partition.run(for: FakeListener.timeout - 20)
         #expect(result.text == nil)
@@ -20,9 +20,9 @@ import Testing
         #expect(listener.batches.count > 10 && listener.client.isIdle)
     }
 
-    @Test func anOverloadedLeaderGetsNoAttemptThatWouldEndUncertain() {
+    @Test func retriesToAnOverloadedLeaderStopEarlyToAvoidAnUncertainOutcome() {
         let listener = partition.addListener()
-        listener.fate = .responded(.refused(.overloaded))
+        listener.fate = .responded(.rejected(.overloaded))
         let result = listener.start("INCR a")
         partition.run(for: FakeListener.timeout * 7 / 8 - 20)
         #expect(result.text == nil)
@@ -33,7 +33,7 @@ import Testing
         #expect(result.text == "unavailable")
     }
 
-    @Test(arguments: [.refused(.electing), .refused(.full), .unsupported] as [ApplicationReply])
+    @Test(arguments: [.rejected(.electing), .rejected(.full), .unsupported] as [ApplicationReply])
     func aRejectionAfterAnUnknownOutcomeIsUncertain(reply: ApplicationReply) {
         let listener = partition.addListener()
         (listener.nextFates, listener.fate) = ([.responseLost], .responded(reply))
@@ -79,12 +79,12 @@ import Testing
 
     @Test func attemptsThatFailQuicklyDoNotExtendTheTimeout() {
         let listener = partition.addListener()
-        listener.nextFates = [.responseLost, .responded(.refused(.electing)), .delayed]
+        listener.nextFates = [.responseLost, .responded(.rejected(.electing)), .delayed]
         #expect(listener.run("INCR a") == ":1")
         #expect(listener.timeouts == [5_000, 5_000, 5_000, 5_000])
     }
 
-    @Test func aLowClusterLevelFailsImmediately() {
+    @Test func aCommandFailsImmediatelyIfTheClusterLevelIsTooLow() {
         let listener = partition.addListener()
         listener.fate = .responded(.unsupported)
         #expect(listener.run("SET a 1") == "unsupported")

@@ -38,7 +38,7 @@ final class FakeListener: ClientHost {
     var pollFate = Fate.delivered
     var pingFate = Fate.delivered
     var delayed: [Bytes] = []
-    var level = ClusterLevel.newest
+    var clusterLevel = ClusterLevel.newest
     private(set) var client: DatabaseClient!
     private(set) var batches: [Batch] = []
     private(set) var polls = 0
@@ -50,8 +50,8 @@ final class FakeListener: ClientHost {
     init(_ partition: FakePartition, sender: UInt64, valueBytes: Int, timeout: UInt64) {
         self.partition = partition
         var settings = DatabaseClient.Settings(
-            database: "test", sender: sender, address: "host:1", timeout: timeout, valueBytes: valueBytes)
-        settings.undividedBytes = partition.undividedBytes
+            database: "test", sender: sender, address: "host:1", timeout: timeout, maximumValueBytes: valueBytes)
+        settings.maximumUndividedBytes = partition.undividedBytes
         client = DatabaseClient(host: self, settings: settings)
     }
 
@@ -102,7 +102,7 @@ final class FakeListener: ClientHost {
     // MARK: ClientHost
 
     var now: UInt64 { partition.now }
-    var wall: UInt64 { partition.trueWall }
+    var wallMilliseconds: UInt64 { partition.trueWall }
 
     func schedule(after milliseconds: UInt64) {}
 

@@ -9,9 +9,9 @@ final class FakePartition: ApplicationHost, PartitionReader {
     static let layout = KeyLayout(database: "test")!
 
     var records: [Key: Record] = [:]
-    var level = ClusterLevel.newest
+    var clusterLevel = ClusterLevel.newest
     var isFull = false
-    var acceptsReclaimNotes = false
+    var acceptsReclaimNotesWhenFull = false
     var takesRemovals = false
     var isFlushingBacklog = false
     /// Offloaded work is skipped, as if no thread could be started.
@@ -110,17 +110,17 @@ final class FakePartition: ApplicationHost, PartitionReader {
     @discardableResult
     func perform(_ operation: Operation) -> Outcome {
         guard case .transaction(let transaction) = operation else {
-            return isIncomplete ? .refused(.electing) : .passed
+            return isIncomplete ? .rejected(.electing) : .passed
         }
         if let outcome = intercept(transaction) { return outcome }
         for case .put(let key, let value, _, _) in transaction.then
         where isFull && !(takesRemovals && transaction.isRemoval) {
-            guard acceptsReclaimNotes, ReclaimNote.matches(key, value) else { return .refused(.full) }
+            guard acceptsReclaimNotesWhenFull, ReclaimNote.matches(key, value) else { return .rejected(.full) }
         }
         comparedKeys.formUnion(transaction.tests.map(\.key))
         hiddenKeys.subtract(transaction.tests.map(\.key))
         for key in transaction.keys where volatileKeys.contains(key) { store([49], at: key) }
-        let wall = heldWall ?? wall
+        let wall = heldWall ?? wallMilliseconds
         expire(transaction.tests.map(\.key), at: wall)
         guard transaction.tests.allSatisfy({ $0.holds(for: records[$0.key]) }) else { return .transacted(false, []) }
         for case .put(let key, let value, let expiry, _) in transaction.then {
@@ -137,24 +137,24 @@ final class FakePartition: ApplicationHost, PartitionReader {
 
     // MARK: ApplicationHost
 
-    var wall: UInt64 { trueWall + clockOffset }
+    var wallMilliseconds: UInt64 { trueWall + clockOffset }
     var reader: any PartitionReader { self }
     var areReadsSlow = false
-    var droppedExpirations: UInt64 = 0
-    var isClosing = false
-    var end: LeadershipEnd?
+    var droppedExpirationCount: UInt64 = 0
+    var isSteppingDown = false
+    var endedLeadership: EndedLeadership?
     /// The result of `directlyFollows`.
     var isDirectSuccessor: Bool? = true
 
-    func directlyFollows(_ end: LeadershipEnd) -> Bool? { isDirectSuccessor }
-    func holds(_ key: Key) -> Bool { key.hasPrefix(Self.layout.prefix) }
+    func directlyFollows(_ end: EndedLeadership) -> Bool? { isDirectSuccessor }
+    func ownsKey(_ key: Key) -> Bool { key.hasPrefix(Self.layout.prefix) }
 
     func submit(_ operation: Operation, completion: @escaping (Outcome) -> Void) {
         operations.append((operation, completion))
     }
 
-    func holdExpiry(of prefix: [UInt8]) { heldWall = wall }
-    func releaseExpiry(of prefix: [UInt8]) { heldWall = nil }
+    func suspendExpiry(of prefix: [UInt8]) { heldWall = wallMilliseconds }
+    func resumeExpiry(of prefix: [UInt8]) { heldWall = nil }
     func takeExpirations(tagged tag: [UInt8]) -> [Expiration] { exchange(&expirations, with: []) }
 
     func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) -> () -> Void {
@@ -173,7 +173,7 @@ final class FakePartition: ApplicationHost, PartitionReader {
 
     // MARK: PartitionReader
 
-    var milliseconds: UInt64 { now }
+    var monotonicMilliseconds: UInt64 { now }
 
     func read(_ keys: [Key]) throws -> [Record?] {
         if isJobCancelled { throw CancellationError() }

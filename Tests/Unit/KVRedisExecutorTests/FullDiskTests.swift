@@ -29,7 +29,7 @@ import Testing
         #expect(garbage == [])
     }
 
-    @Test func aCommandAboveOneTransactionBlamesTheDisk() {
+    @Test func aCommandLargerThanOneTransactionReportsTheFullDisk() {
         let keys = (0..<600).map { "k\($0)" }
         let set = "MSET " + keys.map { "\($0) 1" }.joined(separator: " ")
         #expect(listener.run(set) == "+OK")
@@ -40,12 +40,12 @@ import Testing
         #expect(listener.run("DEL " + keys[..<500].joined(separator: " ")) == ":500")
     }
 
-    @Test func theTaskIsStoredOnceThereIsSpaceAndThenSurvivesAFailover() {
+    @Test func theReclaimTaskIsStoredOnceThereIsSpaceAndThenSurvivesAFailover() {
         partition.isFull = true
         #expect(listener.run("UNLINK list") == ":1")
         partition.isFull = false
         partition.run(for: 3_000) {
-            partition.records.keys.contains { $0.hasPrefix(FakePartition.layout.reclaimQueue) }
+            partition.records.keys.contains { $0.hasPrefix(FakePartition.layout.reclaimTasksPrefix) }
         }
         #expect(!partition.stored("!p/").isEmpty)
         partition.failOver()
@@ -55,7 +55,7 @@ import Testing
 
     @Test(arguments: ["DEL list", "UNLINK list", "FLUSHDB", "FLUSHALL"])
     func withReclaimNotesAFailoverLeavesNoGarbage(command: String) {
-        (partition.isFull, partition.acceptsReclaimNotes) = (true, true)
+        (partition.isFull, partition.acceptsReclaimNotesWhenFull) = (true, true)
         #expect(listener.run("SET other 1")?.hasPrefix("-OOM ") == true)
         #expect(listener.run(command) == (command.hasPrefix("FLUSH") ? "+OK" : ":1"))
         #expect(!garbage.isEmpty)
@@ -64,7 +64,7 @@ import Testing
         #expect(garbage + partition.stored("0/") == [])
     }
 
-    @Test func aRejectedReplacementLeavesTheCollectionWhole() {
+    @Test func aRejectedOverwriteLeavesTheCollectionIntact() {
         let pages = garbage
         partition.isFull = true
         #expect(listener.run("SET list 1", "DEL absent")?.hasPrefix("-OOM ") == true)
@@ -82,11 +82,11 @@ import Testing
         "ZREMRANGEBYLEX zset - [a", "XACK stream group 1-0", "XDEL stream 1-0", "XTRIM stream MAXLEN 1",
         "LMOVE list taken LEFT LEFT", "BRPOPLPUSH list taken 0", "XREADGROUP GROUP group worker STREAMS stream >",
     ])
-    func aRemovalNeedsOnlyTheReserve(command: String) {
+    func removingElementsNeedsOnlyTheReservedSpace(command: String) {
         listener.run("SADD set a b", "HSET hash a 1 b 2", "ZADD zset 1 a 2 b", "XADD stream 1 a 1", "XADD stream 2 a 2")
         listener.run("XGROUP CREATE stream group 0", "XREADGROUP GROUP group worker COUNT 1 STREAMS stream >")
         let before = partition.records
-        (partition.isFull, partition.acceptsReclaimNotes) = (true, true)
+        (partition.isFull, partition.acceptsReclaimNotesWhenFull) = (true, true)
         #expect(listener.run(command)?.hasPrefix("-OOM ") == true)
         #expect(partition.records == before)
         partition.takesRemovals = true
@@ -94,8 +94,8 @@ import Testing
         #expect(partition.records != before)
     }
 
-    @Test func aRemovalTakesNoOtherWriteAlong() {
-        (partition.isFull, partition.acceptsReclaimNotes, partition.takesRemovals) = (true, true, true)
+    @Test func writesBatchedWithARemovalAreStillRejected() {
+        (partition.isFull, partition.acceptsReclaimNotesWhenFull, partition.takesRemovals) = (true, true, true)
         let replies = [
             listener.start("LPOP list"), listener.start("RPUSH list a"), listener.start("COPY list b"),
         ]
@@ -104,7 +104,7 @@ import Testing
         #expect(listener.run("LLEN list") == ":479")
     }
 
-    @Test func aRejectedRemovalDoesNotTakeADeleteAlong() {
+    @Test func aDeleteBatchedWithARejectedRemovalSucceeds() {
         listener.run("SET other 1")
         partition.isFull = true
         let (pop, delete) = (listener.start("LPOP list"), listener.start("DEL other"))
@@ -115,7 +115,7 @@ import Testing
     }
 
     @Test func aResentBatchGetsADefiniteResponse() {
-        (partition.isFull, partition.acceptsReclaimNotes, partition.takesRemovals) = (true, true, true)
+        (partition.isFull, partition.acceptsReclaimNotesWhenFull, partition.takesRemovals) = (true, true, true)
         // The first response, and that of the first resend.
         listener.nextFates = [.responseLost, .responseLost]
         let replies = [listener.start("LPOP list"), listener.start("RPUSH list a")]
@@ -125,7 +125,7 @@ import Testing
     }
 
     /// After an uncertain write, each batch first tries to store a deduplication record.
-    @Test func aBlockedClientSleepsAlthoughItsFirstAttemptIsRejected() {
+    @Test func aBlockedClientWaitsWithoutPollingAfterItsFirstAttemptIsRejected() {
         listener.run("SET a 1")
         (partition.isFull, listener.nextFates) = (true, [.delivered, .responseLost])
         #expect(listener.run("DEL a") == "uncertain")

@@ -22,7 +22,8 @@ import Testing
     @Test func aReadOfKeysThatKeepExpiringFinishes() {
         let names = (0..<200).map { "key\($0)" }
         for (index, name) in names.enumerated() {
-            partition.store([49], at: FakePartition.key(name), expiresAt: partition.wall + 4 * UInt64(index + 1))
+            partition.store(
+                [49], at: FakePartition.key(name), expiresAt: partition.wallMilliseconds + 4 * UInt64(index + 1))
         }
         let result = first.start("EXISTS " + names.joined(separator: " "))
         partition.run(for: 40)
@@ -42,7 +43,7 @@ import Testing
         #expect(partition.records[FakePartition.key("hot")]?.value == [49])
     }
 
-    @Test func readsWaitForTheirTurnAtAWorkingLeader() {
+    @Test func queuedReadsDoNotTimeOutWhileTheLeaderMakesProgress() {
         partition.listingTime = 300
         let results = (0..<10).map { _ in first.start("KEYS *") }
         partition.run(for: 300)
@@ -50,7 +51,7 @@ import Testing
     }
 
     @Test func queuedReadsFailWithoutALeader() {
-        first.fate = .responded(.refused(.electing))
+        first.fate = .responded(.rejected(.electing))
         #expect(first.run("GET a") == "unavailable")
     }
 
@@ -67,7 +68,7 @@ import Testing
         #expect(writes.map(\.text) == writes.indices.map { ":\($0 + 1)" })
     }
 
-    @Test func tokensTakeTurns() {
+    @Test func readsAreScheduledFairlyAcrossTokens() {
         partition.listingTime = 300
         for number in 0..<10 { first.start("KEYS *", from: ClientIdentity(token: "reader", connection: number)) }
         let read = first.start("GET a")
@@ -75,7 +76,7 @@ import Testing
         #expect(read.text == "$-1" && partition.listings == 1)
     }
 
-    @Test func theScriptsOfAReadOnlyTokenDoNotUseTheLaneForWrites() {
+    @Test func scriptsFromAReadOnlyTokenAreBatchedAsReads() {
         let script = Request(.call(Request.Call(words: "EVAL return 0")), isWritePermitted: false)
         _ = first.client.submit([script], from: Self.reader) { _ in }
         partition.run()

@@ -25,7 +25,7 @@ import Testing
         listener.run("SET a 1", "RPUSH list x y", "SET brief 1 PX 100000", "SWAPDB 0 15", "SET b 1")
         refresh()
         #expect(census.counts.map(\.keys) == [1] + Array(repeating: 0, count: 14) + [3])
-        #expect(census.counts[15].expiring == 1 && (99_000...100_000).contains(census.counts[15].averageLifetime))
+        #expect(census.counts[15].expiringKeys == 1 && (99_000...100_000).contains(census.counts[15].averageTTL))
         listener.run("DEL b")
         refresh()
         #expect(census.counts[0].keys == 0)
@@ -33,14 +33,14 @@ import Testing
 
     @Test func `a large database is counted in steps, with a sample of its expiry times`() {
         for number in 1_000..<3_500 {
-            let expiresAt: UInt64 = number < 1_500 ? partition.wall + 60_000 : 0
+            let expiresAt: UInt64 = number < 1_500 ? partition.wallMilliseconds + 60_000 : 0
             partition.store([1], at: FakePartition.key("k\(number)"), expiresAt: expiresAt)
         }
         refresh()
-        #expect((census.counts[0].keys, census.counts[0].expiring, listener.batches.count) == (2_500, 500, 3))
+        #expect((census.counts[0].keys, census.counts[0].expiringKeys, listener.batches.count) == (2_500, 500, 3))
     }
 
-    @Test func `asking all the time does not exceed the pace`() {
+    @Test func `frequent refreshes do not exceed the rate limit`() {
         for _ in 0..<800 {
             census.refresh()
             partition.run(for: 5)
@@ -49,7 +49,7 @@ import Testing
         #expect((200...301).contains(listener.batches.count))
     }
 
-    @Test func `a leader that cannot scan yet is not made to wait, and the last count stays`() {
+    @Test func `a refresh keeps the last count instead of waiting for a leader that cannot scan yet`() {
         listener.run("SET a 1")
         refresh()
         partition.isIncomplete = true
@@ -59,8 +59,8 @@ import Testing
         #expect(census.counts[0].keys == 1 && partition.now - start < 100)
     }
 
-    @Test func `a leader of an older release is not asked`() {
-        listener.level = 8
+    @Test func `a leader running an older release is not queried`() {
+        listener.clusterLevel = 8
         refresh()
         #expect(listener.batches.isEmpty && census.counts.isEmpty)
     }

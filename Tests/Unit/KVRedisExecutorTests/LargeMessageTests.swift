@@ -12,7 +12,8 @@ struct LargeMessageTests {
         host.isWorkerStalled = true
         let application: RedisApplication = host.application
         let request = Request(.call(try Request.Call([Bytes("ECHO".utf8), Bytes(repeating: 97, count: 600 << 10)])))
-        let batch = Batch(mode: .reads, number: 1, sentAt: host.wall, valueBytes: 1 << 20, requests: [request])
+        let batch = Batch(
+            mode: .reads, number: 1, sentAt: host.wallMilliseconds, maximumValueBytes: 1 << 20, requests: [request])
         var replies: [ApplicationReply] = []
         let message = ListenerMessage(database: "test", sender: 1, cancelledWaiters: [], body: .batch(batch))
         application.receive(message.encoded, isLocal: true) { replies.append($0) }
@@ -31,7 +32,7 @@ struct LargeMessageTests {
         #expect(isEchoed)
     }
 
-    @Test func itDoesNotRunIfTheLeadershipEndsMeanwhile() throws {
-        #expect(try replies(stopsFirst: true) == [.refused(.notLeader(leader: nil))])
+    @Test func aLargeMessageDoesNotRunIfLeadershipIsLostDuringDecoding() throws {
+        #expect(try replies(stopsFirst: true) == [.rejected(.notLeader(leader: nil))])
     }
 }

@@ -15,12 +15,12 @@ import Testing
     }
 
     @Test(arguments: [("LRANGE list 0 0", "*1 $1 a"), ("LREM list 0 a", ":1")])
-    func oneFailoverAndManyTransfersAreInvisible(command: String, reply: String) {
+    func oneFailoverAndManyLeadershipTransfersAreInvisibleToTheClient(command: String, reply: String) {
         listener.nextFates = [.responded(.unknown), .leaderLost, .responded(.unknown), .responded(.unknown)]
         #expect(listener.run(command) == reply)
     }
 
-    @Test func aReadIsNotSentToAThirdLeader() {
+    @Test func aReadIsNotRetriedAfterTwoLeaderFailures() {
         listener.nextFates = [.leaderLost, .leaderLost]
         let results = [listener.start("LRANGE list 0 -1"), listener.start("LLEN list")]
         partition.run()
@@ -28,7 +28,7 @@ import Testing
         #expect(attempts(of: "lrange") == 2)
     }
 
-    @Test func aSuspectedWriteThatWasNotAppliedNeverWillBe() {
+    @Test func anUnappliedWriteSuspectedOfCrashingLeadersIsNeverApplied() {
         listener.nextFates = [.delayed, .leaderLost, .leaderLost]
         let results = [listener.start("LREM list 0 a"), listener.start("INCR count")]
         partition.run()
@@ -37,19 +37,20 @@ import Testing
         #expect(attempts(of: "lrem") == 3 && listener.run("LLEN list") == ":2")
     }
 
-    @Test func aSuspectedWriteThatWasAppliedGetsItsReply() {
+    @Test func anAppliedWriteSuspectedOfCrashingLeadersGetsItsReply() {
         listener.nextFates = [.leaderLost, .leaderLostAfterCommit]
         #expect(listener.run("LREM list 0 a") == ":1")
         #expect(attempts(of: "lrem") == 2)
     }
 
-    @Test func evenAPlainCommandIsGivenUp() {
+    @Test func evenASimpleCommandIsAbandonedAfterThreeLeaderFailures() {
         listener.fate = .leaderLost
         #expect(listener.run("GET a") == "suspected")
         #expect(attempts(of: "get") == 3)
     }
 
-    @Test(arguments: [true, false]) func oneLossIsEnoughIfTheLeaderWasStuckButAlive(wasAlive: Bool) {
+    @Test(arguments: [true, false]) func oneLeaderFailureMakesACommandSuspectIfTheLeaderWasStuckButAlive(wasAlive: Bool)
+    {
         (listener.nextFates, listener.pingFate) = ([.stuck], wasAlive ? .delivered : .stuck)
         let result = listener.start("LRANGE list 0 0")
         partition.run(for: 600)
@@ -58,23 +59,23 @@ import Testing
         #expect(result.text == (wasAlive ? "suspected" : "*1 $1 a"))
     }
 
-    @Test(arguments: [8, 9]) func aRequestThatNeedsMuchMemoryIsNotRepeated(level: Int) {
+    @Test(arguments: [8, 9]) func aMemoryIntensiveRequestIsNotRetriedAfterALeaderFailure(level: Int) {
         var settings = RedisApplication.Settings { nil }
         settings.limits.memoryBytes = 80_000
         partition.elect(RedisApplication(host: partition, settings: settings, seed: 99))?.stop()
         partition.store(Bytes(repeating: 49, count: 20_000), at: FakePartition.key("large"))
-        (listener.level, listener.nextFates) = (level, [.leaderLost])
+        (listener.clusterLevel, listener.nextFates) = (level, [.leaderLost])
         let results = [listener.start("APPEND large 1"), listener.start("INCR count")]
         partition.run()
         #expect(results[0].text?.hasPrefix(level == 9 ? "-BUSY " : ":20001") == true && results[1].text == ":1")
         #expect(listener.run("APPEND large 1") == (level == 9 ? ":20001" : ":20002"))
     }
 
-    @Test(arguments: [8, 9]) func aBulkWriteSurvivesTheLossOfAStuckLeader(level: Int) {
+    @Test(arguments: [8, 9]) func aBulkWriteSurvivesTheFailureOfAStuckLeader(level: Int) {
         partition.limits.memoryBytes = 80_000
         partition.failOver()
         let listener = partition.addListener(timeout: 2_000)
-        (listener.level, listener.nextFates) = (level, [.stuck])
+        (listener.clusterLevel, listener.nextFates) = (level, [.stuck])
         let result = listener.start("MSET" + (0..<100).map { " key\($0) 1" }.joined())
         partition.run(for: 600)
         listener.loseLeader()

@@ -27,7 +27,7 @@ import Testing
         writer = partition.addListener()
         var root = Root()
         root.eventClasses = try EventClasses(parsing: Array("EA".utf8), level: ClusterLevel.newest)
-        partition.store(root.stored, at: FakePartition.layout.root)
+        partition.store(root.encoded, at: FakePartition.layout.rootKey)
         let topic = Topic(Array("*".utf8), isPattern: true)
         subscriber.client.subscriptions.add(inbox, to: topic)
         subscriber.client.announce([topic])
@@ -39,7 +39,9 @@ import Testing
         return exchange(&inbox.messages, with: [])
     }
 
-    private func expireInBackground() { partition.expire(partition.records.keys.sorted(), at: partition.wall) }
+    private func expireInBackground() {
+        partition.expire(partition.records.keys.sorted(), at: partition.wallMilliseconds)
+    }
 
     @Test func eventsFollowTheCommitOnceAndInOrderWithMessages() {
         var attempts = 0
@@ -56,16 +58,16 @@ import Testing
 
     /// Ends the leadership as planned. The subscriber reaches the next leader only after a write there.
     private func handOver(lateBy milliseconds: UInt64 = 100) {
-        partition.end = LeadershipEnd(ballot: Ballot(counter: 1, node: NodeID(1)), epoch: 1)
-        partition.run(for: 1_000) { [partition] in !partition.application.delaysHandOver }
-        subscriber.pollFate = .responded(.refused(.electing))
+        partition.endedLeadership = EndedLeadership(ballot: Ballot(counter: 1, node: NodeID(1)), epoch: 1)
+        partition.run(for: 1_000) { [partition] in !partition.application.delaysLeadershipTransfer }
+        subscriber.pollFate = .responded(.rejected(.electing))
         partition.failOver()
         writer.run("SET b 1")
         partition.run(for: milliseconds)
         subscriber.pollFate = .delivered
     }
 
-    @Test func aPlannedTransferLosesNoEvent() {
+    @Test func aPlannedLeadershipTransferLosesNoEvent() {
         writer.run("SET a 1 PX 50")
         #expect(received() == ["0__:set a", "0__:expire a"])
         expireInBackground()
@@ -76,16 +78,16 @@ import Testing
         #expect(received() == ["0__:set d"])
     }
 
-    @Test func aTransferWaitsForACommitAndItsEvents() {
-        #expect(!partition.application.delaysHandOver)
+    @Test func aLeadershipTransferWaitsForACommitAndItsEvents() {
+        #expect(!partition.application.delaysLeadershipTransfer)
         writer.start("SET a 1")
-        partition.run { [partition] in partition.application.delaysHandOver }
-        partition.run { [partition] in !partition.application.delaysHandOver }
+        partition.run { [partition] in partition.application.delaysLeadershipTransfer }
+        partition.run { [partition] in !partition.application.delaysLeadershipTransfer }
         #expect(inbox.messages == ["0__:set a"])
     }
 
     @Test(arguments: [(false, 100), (nil, 100), (true, 3_100)] as [(Bool?, UInt64)])
-    func aSubscriberIsDisconnectedIfEventsMayBeMissingAfterATransfer(isDirect: Bool?, delay: UInt64) {
+    func aSubscriberIsDisconnectedIfEventsMayBeMissingAfterALeadershipTransfer(isDirect: Bool?, delay: UInt64) {
         writer.run("SET a 1")
         #expect(received() == ["0__:set a"])
         partition.isDirectSuccessor = isDirect
@@ -99,7 +101,7 @@ import Testing
         #expect(received() == ["0__:set a", "0__:set c"])
     }
 
-    @Test(arguments: ["SET a 2", "APPEND a 2"]) func anExpiryPrecedesTheNextWrite(command: String) {
+    @Test(arguments: ["SET a 2", "APPEND a 2"]) func theExpiredEventPrecedesTheEventOfTheNextWrite(command: String) {
         writer.run("SET a 1 PX 20")
         #expect(received() == ["0__:set a", "0__:expire a"])
         writer.run(command)
@@ -107,21 +109,23 @@ import Testing
         #expect(received() == ["0__:expired a", "0__:\(command.prefix { $0 != " " }.lowercased()) a"])
     }
 
-    @Test func aKeyThatWasReplacedInTimeDoesNotExpire() {
+    @Test func aKeyOverwrittenBeforeItsExpiryHasNoExpiredEvent() {
         writer.run("SET a 1 PX 5000")
         _ = received()
         partition.intercept = { [unowned partition] transaction in
-            if transaction.isWrite { partition.expire([FakePartition.key("a")], at: partition.wall + 5_000) }
+            if transaction.isWrite {
+                partition.expire([FakePartition.key("a")], at: partition.wallMilliseconds + 5_000)
+            }
             return nil
         }
         writer.run("SET a 2")
         #expect(received() == ["0__:set a"])
     }
 
-    @Test func onlyKeysOfCurrentDatabasesExpire() {
+    @Test func onlyKeysOfCurrentDatabasesHaveExpiredEvents() {
         let long = String(repeating: "é%", count: 500)
         writer.run("SET flushed 1 PX 200", "FLUSHDB", "SET \(long) 1 PX 200", "SWAPDB 0 3")
-        partition.store([1], at: FakePartition.layout.deduplication(sender: 1, part: 0), expiresAt: 1)
+        partition.store([1], at: FakePartition.layout.deduplicationKey(sender: 1, part: 0), expiresAt: 1)
         partition.store([1], at: FakePartition.key("flushed"), expiresAt: 1)
         _ = received(within: 300)
         expireInBackground()
@@ -138,10 +142,10 @@ import Testing
         #expect(received(within: Notifier.holdMilliseconds) == ["0__:expired b", "0__:set b", "0__:expired a"])
     }
 
-    @Test func aRestoreChangesTheSetting() {
+    @Test func aRestoreChangesTheNotificationSetting() {
         writer.run("SET a 1 PX 20")
         _ = received()
-        partition.store(Root().stored, at: FakePartition.layout.root)
+        partition.store(Root().encoded, at: FakePartition.layout.rootKey)
         partition.run(for: 1_100)
         expireInBackground()
         #expect(received() == [])
@@ -171,28 +175,30 @@ import Testing
         #expect(inboxes.map(\.messages) == [["disconnected"], ["disconnected"], [], []])
     }
 
-    @Test func aCommitWithAnUnknownOutcomeDisconnects() {
+    @Test func aCommitWithAnUnknownOutcomeDisconnectsSubscribers() {
         writer.run("SET a 1")
         partition.losesNextOutcome = true
         #expect(writer.run("SET b 1") == "+OK")
         #expect(received() == ["0__:set a", "disconnected"])
     }
 
-    @Test func aSubscriptionThatDoesNotReachTheLeaderDisconnects() {
+    @Test func aSubscriberIsDisconnectedIfItsSubscriptionDoesNotReachTheLeader() {
         let topic = Topic(Array("__keyevent@0__:set".utf8), isPattern: false)
-        subscriber.fate = .responded(.refused(.electing))
+        subscriber.fate = .responded(.rejected(.electing))
         subscriber.client.subscriptions.add(inbox, to: topic)
         subscriber.client.announce([topic])
         #expect(received(within: 2 * FakeListener.timeout) == ["disconnected"])
     }
 
-    @Test(arguments: ["E$x", "E$"]) func aDroppedExpirationDisconnectsIfItsEventIsOn(classes: String) throws {
+    @Test(arguments: ["E$x", "E$"]) func aDroppedExpirationDisconnectsSubscribersIfExpiredEventsAreEnabled(
+        classes: String
+    ) throws {
         var root = Root()
         root.eventClasses = try EventClasses(parsing: Array(classes.utf8), level: ClusterLevel.newest)
-        partition.store(root.stored, at: FakePartition.layout.root)
+        partition.store(root.encoded, at: FakePartition.layout.rootKey)
         writer.run("SET a 1")
         #expect(received() == ["0__:set a"])
-        partition.droppedExpirations += 1
+        partition.droppedExpirationCount += 1
         #expect(received() == (classes == "E$x" ? ["disconnected"] : []))
     }
 
@@ -204,14 +210,14 @@ import Testing
         let notifier = Notifier(layout: FakePartition.layout, listeners: listeners, now: 0)
         for count in commits {
             let records = RecordSet(
-                source: LeaderSource(partition, scans: .allowed(wall: 0)), now: 0, limits: CommandLimits())
+                source: LeaderSource(partition, scanPolicy: .allowed(wall: 0)), now: 0, limits: CommandLimits())
             let keyspace = Keyspace(records: records, layout: FakePartition.layout, seed: 1)
             for _ in 0..<count { keyspace.outbox.add(.event("del", key: key, database: 0, channels: .keyevent)) }
             notifier.publishResults(of: keyspace, now: 0)
         }
         notifier.deliver()
         var response = Bytes()
-        listeners.receive(Poll(session: 0, received: 0, address: ""), from: 1, isLocal: true, now: 0) {
+        listeners.receive(Poll(session: 0, receivedEventCount: 0, address: ""), from: 1, isLocal: true, now: 0) {
             if case .response(let bytes) = $0 { response = bytes }
         }
         listeners.respondToPolls(of: partition)
@@ -224,7 +230,7 @@ import Testing
         listeners.subscribe(1, [(Topic(Array("*".utf8), isPattern: true), 1)], at: (1, 0), now: 0)
         let notifier = Notifier(layout: FakePartition.layout, listeners: listeners, now: 0)
         let records = RecordSet(
-            source: LeaderSource(partition, scans: .allowed(wall: 0)), now: 0, limits: CommandLimits())
+            source: LeaderSource(partition, scanPolicy: .allowed(wall: 0)), now: 0, limits: CommandLimits())
         let keyspace = Keyspace(records: records, layout: FakePartition.layout, seed: 1)
         for _ in 0..<600 { keyspace.outbox.add(.event("del", key: key, database: 0, channels: .keyevent)) }
         notifier.publishResults(of: keyspace, now: 0)

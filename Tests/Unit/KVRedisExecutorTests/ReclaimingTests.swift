@@ -53,11 +53,11 @@ import Testing
     }
 
     @Test(arguments: ["DEL list", "PEXPIRE list 500", "FLUSHDB"])
-    func aTaskSparesACollectionThatWasRestored(command: String) {
+    func aReclaimTaskDoesNotDeleteARestoredCollection(command: String) {
         let backup = partition.records
         listener.run(command)
         #expect(partition.stored("!r/").count == 1)
-        partition.records[FakePartition.layout.root] = nil
+        partition.records[FakePartition.layout.rootKey] = nil
         partition.records.merge(backup.filter { !partition.stored("!d/").contains($0.key) }) { $1 }
         partition.run(for: 3_000)
         #expect(partition.stored("!r/") == [])
@@ -68,7 +68,7 @@ import Testing
         partition.records[partition.stored("0/")[0]]?.expiresAt += milliseconds
     }
 
-    @Test func aTaskWaitsForAnExpiryThatARestoreHasShifted() {
+    @Test func aReclaimTaskWaitsForAnExpiryThatARestoreHasShifted() {
         listener.run("PEXPIRE list 500")
         shiftExpiry(by: 3_500)
         partition.run(for: 3_000)
@@ -90,8 +90,8 @@ import Testing
 
     @Test func aTreeThatNeverHadAHeadIsReclaimed() {
         let (task, kept) = (ReclaimTask(.tree, id: 7), garbage)
-        partition.store([1], at: FakePartition.layout.page(1, of: 7))
-        partition.store(task.stored.bytes, at: task.key(in: FakePartition.layout))
+        partition.store([1], at: FakePartition.layout.pageKey(1, of: 7))
+        partition.store(task.encoded.bytes, at: task.key(in: FakePartition.layout))
         partition.run(for: 62_000)
         #expect(garbage == kept)
     }

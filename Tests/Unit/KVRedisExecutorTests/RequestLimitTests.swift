@@ -11,8 +11,8 @@ import Testing
     @Test(arguments: [1_024, 1_025]) func manyWatchedKeysGoToTheWorker(count: Int) {
         let keys: [Bytes] = (0..<count).map { Array("key\($0)".utf8) }
         let watches = keys.map { Request.Watch(database: 0, key: $0, version: nil) }
-        #expect(Request(.watch(keys)).isLong == (count > 1_024))
-        #expect(Request(.transaction([], watches: watches)).isLong == (count > 1_024))
+        #expect(Request(.watch(keys)).isLongRunning == (count > 1_024))
+        #expect(Request(.transaction([], watches: watches)).isLongRunning == (count > 1_024))
     }
 
     /// Runs the commands as one MULTI, in a group commit that is not stored.
@@ -21,19 +21,20 @@ import Testing
     ) throws -> (reply: String, writes: Int) {
         var limits = CommandLimits()
         adjust(&limits)
-        let source = LeaderSource(partition, scans: .allowed(wall: 0))
+        let source = LeaderSource(partition, scanPolicy: .allowed(wall: 0))
         if onWorker { source.continueOnWorker(with: partition) }
-        let records = RecordSet(source: source, now: partition.wall, limits: limits)
+        let records = RecordSet(source: source, now: partition.wallMilliseconds, limits: limits)
         var runner = RequestRunner(
             keyspace: Keyspace(records: records, layout: FakePartition.layout, seed: 1),
             environment: Environment(seed: 1, now: 0) { nil }, now: 0)
         let request = Request(.transaction(commands.map { .call(Request.Call(words: $0)) }, watches: []))
-        let batch = Batch(mode: .writes, number: 1, sentAt: 0, valueBytes: limits.valueBytes, requests: [request])
+        let batch = Batch(
+            mode: .writes, number: 1, sentAt: 0, maximumValueBytes: limits.valueBytes, requests: [request])
         guard case .reply(let reply) = try runner.run(request, from: 1, in: batch).0 else { return ("", 0) }
         return (reply.text, records.writes.count)
     }
 
-    @Test func workOnRecordsInMemoryLeavesTheEventLoop() throws {
+    @Test func heavyWorkOnInMemoryRecordsMovesToTheWorker() throws {
         let commands = ["SETRANGE k 999999 x"] + Array(repeating: "BITPOS k 1 0 0", count: 100)
         #expect(try transact(commands, onWorker: false).writes == 1)
         let repeated = ["SETRANGE k 999999 x"] + Array(repeating: "SETRANGE k 0 x", count: 200)
@@ -44,8 +45,8 @@ import Testing
     @Test func theCommandsOfATransactionShareOneBudget() throws {
         let (push, read) = ("RPUSH list" + String(repeating: " element", count: 50), "LRANGE list 0 -1")
         let (few, many) = ([push, read], [push] + Array(repeating: read, count: 100))
-        #expect(try transact(few) { ($0.work, $0.memoryBytes) = (200_000, 30_000) }.writes == 1)
-        let slow = try transact(many) { $0.work = 200_000 }
+        #expect(try transact(few) { ($0.workUnits, $0.memoryBytes) = (200_000, 30_000) }.writes == 1)
+        let slow = try transact(many) { $0.workUnits = 200_000 }
         #expect(slow == ("-\(CommandAbort.tooMuchWork.error.message)\r\n", 0))
         let large = try transact(many) { $0.memoryBytes = 30_000 }
         #expect(large == ("-\(CommandAbort.tooMuchMemory(limit: 30_000).error.message)\r\n", 0))
@@ -74,7 +75,7 @@ import Testing
     }
 
     @Test(arguments: ["INCR first", "SETRANGE k 536870912 x"])
-    func anErrorThatRedisAlsoReturnsDoesNot(command: String) throws {
+    func anErrorThatRedisAlsoReturnsDoesNotUndoTheTransaction(command: String) throws {
         let (reply, writes) = try transact(["SET first x", command, "SET last 1"])
         #expect(reply.hasPrefix("*3\r\n+OK\r\n-ERR ") && writes == 2)
     }

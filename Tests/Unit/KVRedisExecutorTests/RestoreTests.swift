@@ -5,7 +5,7 @@ import Testing
 @testable import KVRedisExecutor
 
 @Suite struct RestoreTests {
-    private static let root: Key = FakePartition.layout.root
+    private static let root: Key = FakePartition.layout.rootKey
     private static let fill: String = "RPUSH list " + (0..<100).map(String.init).joined(separator: " ")
 
     private let partition = FakePartition()
@@ -13,8 +13,8 @@ import Testing
 
     init() { listener = partition.addListener() }
 
-    private func begin() { partition.store(RestoreMarker(job: 1, run: 2).stored, at: Self.root) }
-    private func finish() throws { partition.store(try Root(stored: nil).stored, at: Self.root) }
+    private func begin() { partition.store(RestoreMarker(restoreID: 1, runID: 2).encoded, at: Self.root) }
+    private func finish() throws { partition.store(try Root(encoded: nil).encoded, at: Self.root) }
 
     @Test func commandsAreNotAppliedUntilTheRestoreHasFinished() throws {
         listener.run("SET key 1")
@@ -38,7 +38,7 @@ import Testing
         #expect(result.text == ":1")
     }
 
-    @Test func aTaskIsNotJudgedUntilItsOwnerCanBeBack() throws {
+    @Test func aReclaimTaskWaitsUntilItsCollectionCanHaveBeenRestored() throws {
         listener.run(Self.fill)
         listener.run("PEXPIRE list 1000")
         let (head, pages) = (FakePartition.key("list"), partition.stored("!p/"))
@@ -46,7 +46,7 @@ import Testing
         begin()
         partition.run(for: 3_000)
         #expect(partition.stored("!p/") == pages)
-        partition.store(value, at: head, expiresAt: partition.wall + 2_000)
+        partition.store(value, at: head, expiresAt: partition.wallMilliseconds + 2_000)
         try finish()
         #expect(listener.run("LINDEX list 50") == "$2 50")
         partition.run(for: 4_000)
@@ -66,19 +66,19 @@ import Testing
         #expect(blocked.text == "*2 $4 list $3 job")
     }
 
-    @Test func aMarkerHasItsStoredForm() {
-        let marker = RestoreMarker(job: 5, run: 128)
-        #expect(marker.stored == Envelope.magic + [1, 17, 0, 5, 128, 1])
-        #expect(RestoreMarker(stored: marker.stored) == marker)
-        #expect(throws: MalformedBytes.self) { try Root(stored: marker.stored) }
+    @Test func theRestoreMarkerHasAFixedFormat() {
+        let marker = RestoreMarker(restoreID: 5, runID: 128)
+        #expect(marker.encoded == Envelope.magic + [1, 17, 0, 5, 128, 1])
+        #expect(RestoreMarker(encoded: marker.encoded) == marker)
+        #expect(throws: MalformedBytes.self) { try Root(encoded: marker.encoded) }
     }
 
-    @Test(arguments: [8, 9]) func aRestoreCanTellWhichRecordsNeedLevel9(level: Int) {
+    @Test(arguments: [8, 9]) func aRestoreDetectsWhichRecordsNeedLevel9(level: Int) {
         let partition = FakePartition()
-        partition.level = level
+        partition.clusterLevel = level
         partition.addListener().run("XADD stream 1-1 a b", "RPUSH list a", "SET string a", "SWAPDB 1 2")
         let newer = partition.records.filter { StoredLinks.needsLevel9($0.value.value!) }.map(\.key)
         #expect(newer == (level == 9 ? [FakePartition.key("stream")] : []))
-        #expect(StoredLinks.needsLevel9(WriteSetMarker(id: 1, root: nil).stored))
+        #expect(StoredLinks.needsLevel9(WriteSetMarker(id: 1, root: nil).encoded))
     }
 }

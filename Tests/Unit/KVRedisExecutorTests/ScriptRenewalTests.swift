@@ -7,13 +7,13 @@ import Testing
 
 @Suite struct ScriptRenewalTests {
     private final class Engine: ScriptEngine {
-        func cached(_ digest: Bytes) -> Script? { nil }
+        func cachedScript(_ digest: Bytes) -> Script? { nil }
         func compile(_ script: Script, in context: CommandContext) {}
         func run(_ run: ScriptRun) -> Reply { .integer(7) }
     }
 
     private static let hour: UInt64 = 3_600_000
-    private static let digest = SHA1.hexadecimal(Array("text".utf8)).text
+    private static let digest = SHA1.hexDigest(Array("text".utf8)).text
 
     private let partition = FakePartition()
     private let listener: FakeListener
@@ -56,7 +56,7 @@ import Testing
         #expect(run("EVALSHA \(Self.digest) 0", afterHours: 20) == ":7")
     }
 
-    @Test func aWaitingRenewalLeavesALoadedScriptPermanent() {
+    @Test func aPendingRenewalLeavesALoadedScriptPermanent() {
         partition.isFull = true
         #expect(run("EVALSHA \(Self.digest) 0", afterHours: 2) == ":7")
         partition.isFull = false

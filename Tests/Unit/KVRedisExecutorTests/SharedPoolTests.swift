@@ -6,7 +6,7 @@ import Testing
 @Suite struct SharedPoolTests {
     private static func pattern(_ text: String) -> Topic { Topic(Array(text.utf8), isPattern: true) }
 
-    @Test func aReadOnlyTokenHasItsOwnPatterns() throws {
+    @Test func aReadOnlyTokenHasItsOwnPatternQuota() throws {
         let subscriptions = Subscriptions()
         let (quota, extra) = (subscriptions.quota(ofReadOnly: "a"), Self.pattern("extra*"))
         for number in 0..<1_024 { quota.add(Self.pattern("\(number)*")) }
@@ -45,16 +45,16 @@ import Testing
     }
 
     @Test func otherScansDoNotEvictACursor() {
-        let table = CursorTable(seed: 1, capacity: 4_096)
+        let table = CursorTable(seed: 1, capacityBytes: 4_096)
         let (slow, long) = (table.cursor(for: [1]), Bytes(repeating: 0, count: 2_000))
         var fast = table.cursor(for: [2])
         for _ in 0..<500 {
-            table.servesReadOnlyToken = false
+            table.isServingReadOnlyToken = false
             // A command may run twice.
             #expect(table.position(of: fast) == [2] && table.position(of: fast) == [2])
             fast = table.cursor(for: [2])
             _ = table.cursor(for: long)
-            table.servesReadOnlyToken = true
+            table.isServingReadOnlyToken = true
             _ = table.cursor(for: [3])
         }
         #expect(table.position(of: slow) == [1])

@@ -21,7 +21,7 @@ import Testing
     }
 
     @Test(arguments: 0..<4, [FakeListener.Fate.responseLost, .delayed, .timedOut])
-    func aCommandRunsOnceWhateverHappensToAPart(index: Int, fate: FakeListener.Fate) {
+    func aCommandRunsOnceDespiteALostOrDelayedPart(index: Int, fate: FakeListener.Fate) {
         listener.nextPartFates = Array(repeating: .delivered, count: index) + [fate]
         #expect(listener.run(command) == ":300")
         listener.deliverDelayed()
@@ -51,9 +51,9 @@ import Testing
         #expect(result.text == ":9000" && partition.now > 1_000 + 4 * FakeListener.timeout)
     }
 
-    @Test func anAbandonedUploadMakesSpaceAndAReadYieldsToAWrite() {
+    @Test func anAbandonedUploadFreesItsSlotAndAWritePreemptsARead() {
         func add(from sender: UInt64, isRead: Bool, to upload: inout Upload) -> Bool {
-            let part = MessagePart(upload: 1, isRead: isRead, index: 0, isLast: false, bytes: [1])
+            let part = MessagePart(uploadID: 1, isRead: isRead, index: 0, isLast: false, bytes: [1])
             if case .incomplete = upload.add(part, from: sender, now: 0) { return true }
             return false
         }
@@ -62,13 +62,13 @@ import Testing
             add(from: $0, isRead: $1, to: &upload)
         }
         #expect(accepted == [true, false, true, false, false])
-        upload.expire(now: 10_000)
+        upload.dropIfIdle(now: 10_000)
         let isAccepted = add(from: 1, isRead: true, to: &upload)
         #expect(isAccepted)
     }
 
     @Test func belowLevel9NothingIsSent() {
-        listener.level = 8
+        listener.clusterLevel = 8
         #expect(listener.run(command) == "unsupported" && listener.run("EXISTS key") == ":0")
     }
 }

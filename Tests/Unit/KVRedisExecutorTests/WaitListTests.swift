@@ -19,29 +19,29 @@ import Testing
         (try? list.add(id(number), ticket: number, targets: targets, isReadOnly: isReadOnly)) != nil
     }
 
-    @Test mutating func waitersWithManyKeysLeaveInStepsAndOthersImmediately() {
+    @Test mutating func waitersWithManyKeysAreRemovedIncrementallyAndOthersImmediately() {
         let many = targets(3_000)
         #expect([add(1, many), add(2, many), add(3, many), add(4, targets(2))] == [true, true, true, true])
-        func places(_ list: WaitList) -> Int { many.reduce(0) { $0 + list.count(for: $1, before: nil) } }
+        func places(_ list: WaitList) -> Int { many.reduce(0) { $0 + list.waiterCount(for: $1, before: nil) } }
         _ = list.cancel([id(1), id(2)], now: 0)
         _ = list.cancel([id(3), id(4)], now: 0)
         #expect(places(list) == 9_000 - 4_096)
-        #expect(list.abandoned(by: [], now: 0) == [id(2), id(3)])
-        for now: UInt64 in [20, 40] { _ = list.cancel(list.abandoned(by: [], now: now), now: now) }
+        #expect(list.abandonedWaiters(by: [], now: 0) == [id(2), id(3)])
+        for now: UInt64 in [20, 40] { _ = list.cancel(list.abandonedWaiters(by: [], now: now), now: now) }
         #expect(places(list) == 0)
         #expect(list.isEmpty)
     }
 
-    @Test mutating func aPartlyCancelledWaiterCanReturn() {
+    @Test mutating func aPartlyCancelledWaiterCanBeAddedAgain() {
         let many = targets(5_000)
         #expect([add(1, many)] == [true])
         _ = list.cancel([id(1)], now: 0)
         #expect([add(1, many)] == [true])
-        #expect(list.abandoned(by: [], now: 60_000) == [])
-        #expect(many.allSatisfy { list.count(for: $0, before: nil) == 1 })
+        #expect(list.abandonedWaiters(by: [], now: 60_000) == [])
+        #expect(many.allSatisfy { list.waiterCount(for: $0, before: nil) == 1 })
     }
 
-    @Test mutating func aCancelledWaiterPassesOnOnlyTheKeysThatWokeIt() {
+    @Test mutating func aCancelledWaiterForwardsOnlyTheWakeupsThatItReceived() {
         let keys = targets(3)
         #expect([add(1, keys), add(2, [keys[0]]), add(3, [keys[1]]), add(4, [keys[2]])] == [true, true, true, true])
         #expect(list.wake(keys[0], count: 1, now: 0) == [id(1)])
@@ -49,7 +49,7 @@ import Testing
         #expect(list.cancel([id(1)], now: 0) == [id(2), id(4)])
     }
 
-    @Test mutating func aTurnPassesThroughAWaiterThatAnotherKeyHasWoken() {
+    @Test mutating func aWakeupIsForwardedThroughAWaiterThatAnotherKeyHasWoken() {
         let keys = targets(2)
         #expect([add(1, [keys[0]]), add(2, keys), add(3, [keys[0]])] == [true, true, true])
         #expect(keys.flatMap { list.wake($0, count: 1, now: 0) } == [id(1), id(2)])
@@ -70,7 +70,7 @@ import Testing
     }
 
     /// At some size, the command fits the event loop's budget, but the check of its keys afterwards does not.
-    @Test(arguments: [25, 50, 100, 200]) func aBlockedClientIsNotWokenWithoutCause(keys: Int) {
+    @Test(arguments: [25, 50, 100, 200]) func aBlockedClientIsNotWokenSpuriously(keys: Int) {
         let partition = FakePartition()
         let listener = partition.addListener()
         partition.run()

@@ -23,7 +23,7 @@ import Testing
     init() {
         partition.limits.writtenRecords = 10
         partition.largeCommits.stepRecords = 4
-        partition.acceptsReclaimNotes = true
+        partition.acceptsReclaimNotesWhenFull = true
         partition.failOver()
         listener = partition.addListener()
         other = partition.addListener()
@@ -63,7 +63,7 @@ import Testing
 
     /// The same commands are divided, but a transaction on a full disk can delete all their records.
     private func permitLongTransactions() {
-        (partition.limits.writtenRecords, partition.largeCommits.undividedRecords) = (1_000, 10)
+        (partition.limits.writtenRecords, partition.largeCommits.maximumUndividedRecords) = (1_000, 10)
         partition.failOver()
         listener.run("SET small 1")
     }
@@ -80,13 +80,13 @@ import Testing
     }
 
     @Test func belowLevel9TheLimitsOfOneTransactionApply() {
-        partition.level = 8
+        partition.clusterLevel = 8
         #expect(listener.run(command)?.hasPrefix("-ERR the command writes more than 10 records") == true)
         #expect(listener.run(existing) == ":0")
     }
 
     @Test func aCommandBeyondTheLargeLimitChangesNothing() {
-        partition.largeCommits.records = 11
+        partition.largeCommits.requestRecords = 11
         partition.failOver()
         partition.run()
         #expect(
@@ -99,7 +99,7 @@ import Testing
         #expect(other.run(existing) == ":12" && result.text == ":1")
     }
 
-    @Test(arguments: transactions) func itRunsOnceAcrossAFailover(step: Int) {
+    @Test(arguments: transactions) func aLargeCommandRunsOnceAcrossAFailover(step: Int) {
         let result = start(command, runFor: step)
         partition.failOver()
         #expect([":0", ":12"].contains(other.run(existing)))
@@ -107,7 +107,9 @@ import Testing
         #expect(result.text == ":1" && other.run(existing) == ":12" && leftovers == [])
     }
 
-    @Test(arguments: transactions, [0, 1, 2, 3, 100]) func aLateTransactionDoesNoHarm(step: Int, delay: Int) {
+    @Test(arguments: transactions, [0, 1, 2, 3, 100]) func aDelayedTransactionDoesNotOverwriteLaterWrites(
+        step: Int, delay: Int
+    ) {
         var (count, late): (Int, Transaction?) = (0, nil)
         partition.intercept = { [partition] transaction in
             count += 1
@@ -133,23 +135,23 @@ import Testing
         #expect(restored.stored("!w/") + restored.stored("!r") == [])
     }
 
-    @Test(arguments: transactions) func aRestoreEndsTheWriteSet(step: Int) {
+    @Test(arguments: transactions) func aRestoreAbortsTheWriteSet(step: Int) {
         _ = start(command, runFor: step)
-        partition.store(RestoreMarker(job: 1, run: 1).stored, at: Self.layout.root)
+        partition.store(RestoreMarker(restoreID: 1, runID: 1).encoded, at: Self.layout.rootKey)
         let stored = partition.stored("0/")
         partition.run(for: 3_000)
         #expect(partition.stored("0/") == stored)
-        #expect(RestoreMarker(stored: partition.records[Self.layout.root]?.value ?? []) != nil)
+        #expect(RestoreMarker(encoded: partition.records[Self.layout.rootKey]?.value ?? []) != nil)
     }
 
-    @Test func aWrongReadIsFoundBeforeTheCommit() {
+    @Test func anIncorrectReadIsDetectedBeforeTheCommit() {
         listener.run("SET k21 old")
         partition.hiddenKeys = [FakePartition.key("k21")]
         #expect(listener.run(command) == ":0" && listener.run(existing) == ":1")
     }
 
     @Test func aLargeReadWritesNothing() {
-        partition.largeCommits.undividedRecords = 8
+        partition.largeCommits.maximumUndividedRecords = 8
         partition.failOver()
         listener.run("SET k21 old")
         partition.hiddenKeys = [FakePartition.key("k21")]
@@ -160,14 +162,15 @@ import Testing
         #expect(listener.run(existing) == ":1")
     }
 
-    @Test func keysThatExpireMeanwhileCauseNoConflict() {
+    @Test func keysThatExpireDuringTheCommandCauseNoConflict() {
         for (index, key) in Self.keys.enumerated() {
-            partition.store([49], at: FakePartition.key(key), expiresAt: partition.wall + 15 + 3 * UInt64(index))
+            partition.store(
+                [49], at: FakePartition.key(key), expiresAt: partition.wallMilliseconds + 15 + 3 * UInt64(index))
         }
         #expect(listener.run("DEL " + Self.keys.joined(separator: " ")) == ":12")
     }
 
-    @Test func theRootOfTheCommandReplacesTheMarker() {
+    @Test func theRootRecordWrittenByTheCommandReplacesTheMarker() {
         let request = Request(
             .transaction(["FLUSHDB", command].map { .call(Request.Call(words: $0)) }, watches: []))
         _ = listener.client.submit([request]) { _ in }
@@ -214,7 +217,7 @@ import Testing
     }
 
     @Test(arguments: firstStep...transactions.upperBound, [false, true])
-    func afterTheCommitItLeavesReadsAndDeletesWorking(step: Int, failsOver: Bool) {
+    func aFullDiskAfterTheCommitStillAllowsReadsAndDeletes(step: Int, failsOver: Bool) {
         fillDisk(at: step)
         #expect(listener.run(command) == ":1")
         if failsOver { partition.failOver() }
@@ -270,14 +273,14 @@ import Testing
         #expect(partition.listings - listings <= 64, "30 steps list the tasks and their keys, and none is repeated")
     }
 
-    @Test func aRestoreEndsThePendingWrites() {
+    @Test func aRestoreDiscardsThePendingWrites() {
         fillDisk(at: Self.firstStep)
         #expect(listener.run(command) == ":1")
         let popped = other.start("BLPOP list 0")
         partition.run(for: 2_000)
         let source = FakePartition()
         source.addListener().run("RPUSH list restored", "SWAPDB 1 2")
-        for (key, record) in source.records where !key.hasPrefix(Self.layout.deduplicationRecords) {
+        for (key, record) in source.records where !key.hasPrefix(Self.layout.deduplicationPrefix) {
             partition.store(record.value!, at: key)
         }
         partition.isFull = false
@@ -317,7 +320,7 @@ import Testing
         partition.intercept = {
             guard $0.then.contains(where: { $0.key == FakePartition.key("k11") }) else { return nil }
             late = late ?? $0
-            return .refused(.full)
+            return .rejected(.full)
         }
         #expect(listener.run(command) == ":1" && other.run("INCR k10") == ":2")
         partition.intercept = { _ in nil }
@@ -330,7 +333,7 @@ import Testing
     @Test func thePartsOfPendingWritesAreNotReclaimed() throws {
         fillDisk(at: Self.firstStep)
         #expect(listener.run(command) == ":1")
-        let marker = try #require(partition.records[Self.layout.root]?.value.flatMap(WriteSetMarker.init(stored:)))
+        let marker = try #require(partition.records[Self.layout.rootKey]?.value.flatMap(WriteSetMarker.init(encoded:)))
         let task = WriteSet.reclaimTask(id: marker.id, in: Self.layout)
         partition.store(task.value!.bytes, at: task.key)
         partition.failOver()
@@ -341,11 +344,13 @@ import Testing
     @Test func theLargestMarkerIsAcceptedByAFullDisk() {
         let limits = LargeCommitLimits()
         // A group commit has one large request and small ones, and a step also ends at its size in bytes.
-        let steps = 2 * (limits.records / limits.stepRecords)
-        var marker = WriteSetMarker(id: .max, steps: 0..<steps, root: Root().stored)
+        let steps = 2 * (limits.requestRecords / limits.stepRecords)
+        var marker = WriteSetMarker(id: .max, steps: 0..<steps, root: Root().encoded)
         for step in marker.steps { marker.supersede(write: limits.stepRecords * 2 / 3, of: step) }
-        #expect(ReclaimNote.matches(Self.layout.root, marker.stored) && WriteSetMarker(stored: marker.stored) == marker)
-        #expect(!ReclaimNote.matches(WriteSet.reclaimTask(id: 1, in: Self.layout).key, marker.stored))
+        #expect(
+            ReclaimNote.matches(Self.layout.rootKey, marker.encoded)
+                && WriteSetMarker(encoded: marker.encoded) == marker)
+        #expect(!ReclaimNote.matches(WriteSet.reclaimTask(id: 1, in: Self.layout).key, marker.encoded))
     }
 
     @Test(arguments: [1, 2, 5, 100]) func aScanMergesThePendingWrites(limit: Int) throws {
@@ -359,12 +364,12 @@ import Testing
         let pending = PendingWrites(marker, set)
         let deleted = try #require(pending.write(of: FakePartition.key("pi")))
         marker.supersede(write: deleted.index, of: deleted.step)
-        partition.store(marker.stored, at: Self.layout.root)
-        let base = LeaderSource(partition, scans: .allowed(wall: 0))
+        partition.store(marker.encoded, at: Self.layout.rootKey)
+        let base = LeaderSource(partition, scanPolicy: .allowed(wall: 0))
         base.continueOnWorker(with: partition)
         var (found, after): ([Key], Key?) = ([], nil)
         repeat {
-            let page = try PendingView(pending, over: base, in: Self.layout, wall: 2)
+            let page = try PendingView(pending, over: base, in: Self.layout, wallMilliseconds: 2)
                 .scan(prefix: FakePartition.key("p").bytes, after: after, limit: limit)
             #expect(page.keys.count <= limit)
             (found, after) = (found + page.keys, page.reach)
@@ -374,10 +379,10 @@ import Testing
 
     // MARK: Waiting
 
-    @Test func clientsWaitBeyondTheirTimeoutWhileItMakesProgress() {
+    @Test func clientsWaitBeyondTheirTimeoutWhileALargeCommandMakesProgress() {
         var (next, count) = (partition.now, 0)
         partition.intercept = { [partition] _ in
-            guard partition.now >= next || count >= Self.transactions.count else { return .refused(.overloaded) }
+            guard partition.now >= next || count >= Self.transactions.count else { return .rejected(.overloaded) }
             (next, count) = (partition.now + FakeListener.timeout, count + 1)
             return nil
         }
@@ -391,7 +396,7 @@ import Testing
         partition.isFlushingBacklog = true
         partition.intercept = { [partition] _ in
             count += 1
-            return count >= transaction && partition.now < end ? .refused(.overloaded) : nil
+            return count >= transaction && partition.now < end ? .rejected(.overloaded) : nil
         }
         let result = listener.start(command)
         while result.text == nil, partition.now < end + 10_000 {
@@ -401,11 +406,11 @@ import Testing
         #expect(result.text == ":1" && partition.now >= end)
     }
 
-    @Test func clientsStopWaitingWhenItMakesNone() {
+    @Test func clientsStopWaitingWhenALargeCommandMakesNoProgress() {
         var count = 0
         partition.intercept = { _ in
             count += 1
-            return count < Self.firstStep ? nil : .refused(.overloaded)
+            return count < Self.firstStep ? nil : .rejected(.overloaded)
         }
         #expect(start(afterwards: { [listener.start("INCR small")] }) == ["uncertain", "unavailable"])
     }
@@ -420,7 +425,7 @@ import Testing
     }
 
     @Test(arguments: [8, 9]) func clientsWaitForALongRequestOnTheWorker(level: Int) {
-        (listener.level, partition.isWorkerStalled) = (level, true)
+        (listener.clusterLevel, partition.isWorkerStalled) = (level, true)
         let result = listener.start("DEL small" + String(repeating: " absent", count: 1_100))
         partition.run(for: 4_000)
         partition.isWorkerStalled = false
@@ -437,7 +442,7 @@ import Testing
         #expect(result.text == ":2")
     }
 
-    @Test func aSlowRequestWithoutEffectIsNotRepeatedForItsResend() {
+    @Test func aSlowNoOpRequestDoesNotRunAgainWhenResent() {
         let steps: [Request.Step] = ["DEL absent", "KEYS *"].map { .call(Request.Call(words: $0)) }
         (partition.listingTime, listener.nextFates) = (1_200, [.delayed])
         _ = listener.client.submit([Request(.transaction(steps, watches: []))]) { _ in }
@@ -451,7 +456,7 @@ import Testing
         #expect(partition.listings == 1)
     }
 
-    @Test func aResentRequestWithoutEffectGetsItsLongReply() {
+    @Test func aResentNoOpRequestGetsItsLongReply() {
         partition.store(Bytes(repeating: 49, count: 1 << 20), at: FakePartition.key("long"))
         let steps: [Request.Step] = ["DEL absent", "GET long"].map { .call(Request.Call(words: $0)) }
         var isResponded = false
@@ -476,7 +481,7 @@ import Testing
         var count = 0
         partition.intercept = { _ in
             count += 1
-            return count == 1 ? nil : .refused(.overloaded)
+            return count == 1 ? nil : .rejected(.overloaded)
         }
         let result = listener.start(command)
         partition.run(for: 700)

@@ -39,7 +39,7 @@ import Testing
         channel.close(promise: nil)
     }
 
-    @Test func `their queued writes run up to a limit, which is free again afterwards`() throws {
+    @Test func `queued writes of closed connections run up to a limit, which is released afterwards`() throws {
         let fixture = try ListenerFixture(bufferBytes: 256 << 20)
         defer { fixture.end() }
         let value = String(repeating: "v", count: 10 << 20)
@@ -51,11 +51,11 @@ import Testing
             try sendAndClose("SET small 1\r\n", fixture)
             let keys = serve(fixture).flatMap(\.calls).map { String(decoding: $0.arguments[1], as: UTF8.self) }
             #expect(keys == ["sent", "a", "b", "c", "small"])
-            #expect(fixture.metrics.notApplied.load(ordering: .relaxed) == 3 * round)
+            #expect(fixture.metrics.notAppliedCommands.load(ordering: .relaxed) == 3 * round)
         }
     }
 
-    @Test func `a write beyond that limit runs if no other is ahead of it`() throws {
+    @Test func `a closed connection's write over the limit runs if no other write is ahead of it`() throws {
         let fixture = try ListenerFixture(bufferBytes: 256 << 20)
         defer { fixture.end() }
         let channel = try fixture.connect(as: "writer")
@@ -69,7 +69,7 @@ import Testing
     }
 
     @Test(arguments: ["", "UNSUBSCRIBE\r\n"])
-    func `a backlog of their subscriptions delays new ones of the same quota`(ending: String) throws {
+    func `a subscription backlog from closed connections delays new subscriptions in its quota`(ending: String) throws {
         let fixture = try ListenerFixture(bufferBytes: 256 << 20)
         defer { fixture.end() }
         let padding = String(repeating: "c", count: 1_000)
@@ -86,7 +86,7 @@ import Testing
         #expect(try fixture.send("", to: reader) == confirmation + "*2\r\n$4\r\npong\r\n$0\r\n\r\n")
     }
 
-    @Test func `a waiting subscription counts as a buffer, and ends with its connection`() throws {
+    @Test func `a pending subscription counts as buffer memory and is dropped when its connection closes`() throws {
         let fixture = try ListenerFixture(bufferBytes: 256 << 20)
         defer { fixture.end() }
         let padding = String(repeating: "c", count: 1_000)
@@ -107,7 +107,7 @@ import Testing
         let padding = String(repeating: "c", count: 1_000)
         try sendAndClose(Self.command(["SUBSCRIBE"] + (0..<31_000).map { "\($0)\(padding)" }), fixture)
         for _ in 0..<5 {
-            for call in fixture.node.take(polls: false) { call.completion(.refused(.electing)) }
+            for call in fixture.node.take(polls: false) { call.completion(.rejected(.electing)) }
             fixture.run(for: 500)
         }
         let channel = try fixture.connect(as: "reader")
@@ -141,7 +141,7 @@ import Testing
         let channel = try fixture.connect(as: "reader")
         for _ in 0..<2 {
             for _ in 0..<5 {
-                for call in fixture.node.take(polls: false) { call.completion(.refused(.overloaded)) }
+                for call in fixture.node.take(polls: false) { call.completion(.rejected(.overloaded)) }
                 fixture.run(for: 500)
             }
             responsePoll()

@@ -26,7 +26,7 @@ import Testing
         }
     }
 
-    @Test func invalidAndForbiddenChangesStayAtTheListener() throws {
+    @Test func invalidAndForbiddenChangesAreRejectedByTheListener() throws {
         let fixture = try ListenerFixture()
         defer { fixture.end() }
         let (reader, writer) = (try fixture.connect(as: "reader"), try fixture.connect(as: "writer"))

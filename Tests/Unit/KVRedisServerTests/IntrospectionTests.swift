@@ -50,7 +50,7 @@ import Testing
             try fixture.send("SLOWLOG LEN\r\nSLOWLOG RESET\r\nSLOWLOG LEN\r\n", to: writer) == ":3\r\n+OK\r\n:0\r\n")
     }
 
-    @Test func `the slow log never has a token`() throws {
+    @Test func `the slow log never contains a token`() throws {
         let fixture = try ListenerFixture()
         defer { fixture.end() }
         let writer = try fixture.connect(as: "writer")

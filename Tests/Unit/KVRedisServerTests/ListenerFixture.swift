@@ -51,10 +51,10 @@ final class ListenerFixture {
             calls.withLock { $0.append(Call(message: request, onLeaderLoss: onLeaderLoss, completion: completion)) }
         }
 
-        func count(_ traffic: Traffic) {}
-        func noteFailure(at key: Key, isWrite: Bool, afterMilliseconds duration: UInt64) {}
+        func recordTraffic(_ traffic: Traffic) {}
+        func recordFailure(at key: Key, isWrite: Bool, afterMilliseconds duration: UInt64) {}
         func replication(at key: Key) async -> (replicas: Int, writeQuorum: Int)? { nil }
-        func checkLinks(to key: Key, completion: @escaping @Sendable (Bool) -> Void) {
+        func checkIfCutOff(to key: Key, completion: @escaping @Sendable (Bool) -> Void) {
             completion(isCutOff.load(ordering: .relaxed))
         }
     }
@@ -81,7 +81,7 @@ final class ListenerFixture {
         for port in [1, 2] {
             let settings = ListenerSettings(
                 host: "host", port: port, address: "host:\(port)", database: "jobs", timeoutMilliseconds: 1_500,
-                valueBytes: 1 << 20, maximumConnections: maximumConnections, bufferBytes: bufferBytes)
+                maximumValueBytes: 1 << 20, maximumConnections: maximumConnections, maximumBufferBytes: bufferBytes)
             let listener = try Listener(
                 settings, node: node, access: access, metrics: metrics, loop: loop,
                 logger: Logger(label: "listener") { _ in SwiftLogNoOpLogHandler() }

@@ -11,7 +11,7 @@ import Testing
         "*2\r\n$4\r\nAUTH\r\n$16000\r\n" + String(repeating: "x", count: bytes)
     }
 
-    @Test func `read-only tokens leave connections for others`() throws {
+    @Test func `read-only tokens cannot use up all connections`() throws {
         let fixture = try ListenerFixture(maximumConnections: 8)
         defer { fixture.end() }
         let channels = try (0..<8).map { try fixture.connect(to: $0 % 2) }
@@ -24,7 +24,7 @@ import Testing
     }
 
     @Test(arguments: ["reader", nil])
-    func `full buffers close clients that cannot write before a larger writer`(token: String?) throws {
+    func `full buffers close clients without write permission before a larger writer`(token: String?) throws {
         let fixture = try ListenerFixture(bufferBytes: 40_000)
         defer { fixture.end() }
         let writer = try fixture.connect(as: "writer")
@@ -34,7 +34,9 @@ import Testing
         #expect(writer.isActive && others.contains { !$0.isActive })
     }
 
-    @Test(arguments: [0, 1]) func `connections without a token give way at the limit`(listener: Int) throws {
+    @Test(arguments: [0, 1]) func `unauthenticated connections are evicted at the connection limit`(listener: Int)
+        throws
+    {
         let fixture = try ListenerFixture(maximumConnections: 2)
         defer { fixture.end() }
         let (reader, silent) = (try fixture.connect(as: "reader"), try fixture.connect())
@@ -44,7 +46,9 @@ import Testing
         #expect(reader.isActive && !silent.isActive)
     }
 
-    @Test(arguments: [true, false]) func `the node's reports of lost leaders reach the lanes`(isLost: Bool) throws {
+    @Test(arguments: [true, false]) func `a request is not retried after the node reports two leader failures`(
+        isLost: Bool
+    ) throws {
         let fixture = try ListenerFixture()
         defer { fixture.end() }
         let channel = try fixture.connect(as: "writer")
@@ -61,7 +65,7 @@ import Testing
         #expect(try fixture.send("", to: channel).hasPrefix("-BUSY") == isLost)
     }
 
-    @Test func `a listener that is cut off sends its clients elsewhere`() throws {
+    @Test func `an isolated listener stops acting as master and closes subscribed and blocked clients`() throws {
         let fixture = try ListenerFixture()
         defer { fixture.end() }
         let channels = try (0..<3).map { _ in try fixture.connect(as: "writer") }
@@ -75,7 +79,7 @@ import Testing
             return try checks.map { try fixture.send($0 + "\r\n", to: channels[0]).utf8.firstRange(of: $1.utf8) != nil }
         }
         // An election, a start or a slow link: the polls fail, but the node has its links.
-        for call in fixture.node.take(polls: true) { call.completion(.refused(.electing)) }
+        for call in fixture.node.take(polls: true) { call.completion(.rejected(.electing)) }
         fixture.run(for: 1_000)
         #expect(try probe().allSatisfy { $0 } && channels.allSatisfy { $0.isActive })
         fixture.node.isCutOff.store(true, ordering: .relaxed)
@@ -83,7 +87,8 @@ import Testing
         #expect(try probe().allSatisfy { !$0 })
         #expect(channels.map(\.isActive) == [true, false, false])
         // A relay reaches the leader.
-        let news = PollReply(session: 1, offset: 0, events: [], listeners: [.init(address: "host:3", isAtLeader: true)])
+        let news = PollReply(
+            session: 1, offset: 0, events: [], listeners: [.init(address: "host:3", isOnLeaderNode: true)])
         for call in fixture.node.take(polls: true) { call.completion(.response(news.encoded)) }
         fixture.run(for: 500)
         #expect(try probe().allSatisfy { $0 })

@@ -3,7 +3,7 @@ import KVRedisServer
 import Testing
 
 struct OutputQueueTests {
-    private let piece = OutputQueue.pieceBytes
+    private let piece = OutputQueue.maximumPieceBytes
 
     private func drain(_ queue: inout OutputQueue) -> [Bytes] {
         var pieces: [Bytes] = []
@@ -14,9 +14,9 @@ struct OutputQueueTests {
     @Test func smallRepliesShareOneWrite() {
         var queue = OutputQueue()
         for reply: Bytes in [[1], [], [2, 3]] { queue.append(reply) }
-        #expect(queue.count == 3)
+        #expect(queue.byteCount == 3)
         #expect(drain(&queue) == [[1, 2, 3]])
-        #expect(queue.count == 0)
+        #expect(queue.byteCount == 0)
     }
 
     @Test func repliesKeepTheirOrderWhileALargeOneIsPartlySent() {
@@ -25,7 +25,7 @@ struct OutputQueueTests {
         #expect(queue.takePiece()?.count == piece)
         for reply in [[4], Bytes(repeating: 5, count: piece + 1), [6]] { later.append(reply) }
         queue.append(later)
-        #expect(queue.count == piece + 5)
+        #expect(queue.byteCount == piece + 5)
         let pieces = drain(&queue)
         #expect(pieces.map(\.count) == [2, 1, piece, 1, 1])
         #expect(pieces.map(\.last) == [3, 4, 5, 5, 6])

@@ -14,19 +14,21 @@ import Testing
         return (.pending, 0)
     }
 
-    @Test func silenceEndsAPipeline() { #expect(outcome([(0, true)]) == (.reached, 5)) }
+    @Test func silenceEndsAPipeline() { #expect(outcome([(0, true)]) == (.ended, 5)) }
 
-    @Test func aClientThatMultiplexesIsServedAgain() { #expect(outcome([(100, true)]) == (.reached, 25)) }
+    @Test func aMultiplexingClientIsTreatedAsHavingEndedItsPipeline() {
+        #expect(outcome([(100, true)]) == (.ended, 25))
+    }
 
-    @Test func aPauseBetweenTwoCommandsIsNotTheEnd() {
-        #expect(outcome([(65_536, true), (0, true), (0, true)]) == (.overdue, 300))
-        #expect(outcome([(1_448, false), (1_448, true)]) == (.overdue, 300))
+    @Test func aPauseBetweenTwoCommandsDoesNotEndAPipeline() {
+        #expect(outcome([(65_536, true), (0, true), (0, true)]) == (.timedOut, 300))
+        #expect(outcome([(1_448, false), (1_448, true)]) == (.timedOut, 300))
     }
 
     @Test func repliesAreHeldForALimitedTimeAndSize() {
         var end = PipelineEndDetector()
-        #expect(end.holds(replyBytes: 100) && !end.holds(replyBytes: 4 << 20))
+        #expect(end.shouldHoldReplies(replyBytes: 100) && !end.shouldHoldReplies(replyBytes: 4 << 20))
         for _ in 0..<50 { _ = end.tick(isBetweenCommands: false) }
-        #expect(!end.holds(replyBytes: 100))
+        #expect(!end.shouldHoldReplies(replyBytes: 100))
     }
 }

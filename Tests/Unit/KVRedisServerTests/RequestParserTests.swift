@@ -83,7 +83,7 @@ import Testing
         ("SET \"a\"b\n", "unbalanced quotes in request"),
         (String(repeating: "a", count: 65_536), "too big inline request"),
     ])
-    func `invalid input is a violation`(input: String, reason: String) {
+    func `invalid input is a protocol violation`(input: String, reason: String) {
         #expect(parse(Array(input.utf8)) == Result(violation: reason))
     }
 
@@ -93,7 +93,7 @@ import Testing
             parse(Array("*1\r\n$16385\r\n".utf8), isAuthenticated: false).violation == "unauthenticated bulk length")
     }
 
-    @Test func `announced lengths allocate nothing`() throws {
+    @Test func `declared lengths do not cause allocation`() throws {
         var parser = RequestParser()
         Array("*1048576\r\n$33554432\r\n".utf8).withUnsafeBytes { parser.append($0) }
         #expect(try parser.next() == nil)

@@ -11,16 +11,16 @@ import Testing
             fixture.run(for: 20)
             for call in fixture.node.take(polls: false) {
                 if case .probe = try ListenerMessage(decoding: call.message).body {
-                    call.completion(.response([Activity.working.rawValue]))
+                    call.completion(.response([Activity.runningLongRequest.rawValue]))
                 } else {
-                    call.completion(.refused(.full))
+                    call.completion(.rejected(.full))
                 }
             }
         }
     }
 
     @Test(arguments: [true, false])
-    func `a full disk ends a resent write at its timeout, unless space returns`(returns: Bool) throws {
+    func `a write resent to a full disk times out as uncertain unless space is freed`(returns: Bool) throws {
         let fixture = try ListenerFixture()
         defer { fixture.end() }
         let channel = try fixture.connect(as: "writer")

@@ -58,14 +58,14 @@ import Testing
         let subscriber = try fixture.connect(as: "writer")
         try fixture.send("SUBSCRIBE \(channel)\r\n", to: subscriber)
         for _ in 0..<200 {
-            for call in fixture.node.take(polls: false) { call.completion(.refused(.electing)) }
+            for call in fixture.node.take(polls: false) { call.completion(.rejected(.electing)) }
             fixture.run(for: 10)
         }
         #expect(subscriber.isActive == stays)
     }
 
     @Test(arguments: [("writer", 500), ("reader", 0)])
-    func `an unanswered subscription delays writes for a limited time`(token: String, delay: Int64) throws {
+    func `an unacknowledged subscription delays writes for a limited time`(token: String, delay: Int64) throws {
         let fixture = try ListenerFixture()
         defer { fixture.end() }
         try fixture.send("SUBSCRIBE room\r\n", to: fixture.connect(as: token))

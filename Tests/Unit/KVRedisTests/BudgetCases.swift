@@ -55,7 +55,7 @@ enum BudgetCases {
     /// The reason why a command with a handler has no case.
     static let exempt: [String: String] = Dictionary(
         uniqueKeysWithValues: ["eval", "eval_ro", "evalsha", "evalsha_ro"].map {
-            ($0, "Lua limits its own time and memory, and aScriptCannotCatchTheBudget covers its commands")
+            ($0, "Lua limits its own time and memory, and aScriptCannotCatchABudgetError covers its commands")
         })
 
     private static func lines(_ text: String) -> [String] {

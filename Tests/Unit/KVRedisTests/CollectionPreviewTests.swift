@@ -30,7 +30,7 @@ struct CollectionPreviewTests {
         #expect(throws: CommandError.corrupt([0x74])) { try preview(limit: 3) }
     }
 
-    @Test func set() throws {
+    @Test func setPreviewListsItsFirstMembers() throws {
         database("SADD", "t", "b", "a", "c")
         #expect(try preview(limit: 2).rows == [["a"], ["b"]])
     }
@@ -40,7 +40,7 @@ struct CollectionPreviewTests {
         #expect(try preview(limit: 10).rows == [["b", "-1.5"], ["a", "2"]])
     }
 
-    @Test func stream() throws {
+    @Test func streamPreviewListsIDsFieldsAndValues() throws {
         database("XADD", "t", "5-1", "f", "v", "g", "w")
         #expect(try preview(limit: 10).rows == [["5-1", "f", "v", "g", "w"]])
     }

@@ -55,7 +55,7 @@ struct CommandFuzzTests {
 
     private func corrupt(_ redis: MemoryDatabase, using random: inout SplitMix64) {
         let names = redis.records.keys.sorted()
-        let heads = names.filter { $0.hasPrefix(redis.layout.space(0)) }
+        let heads = names.filter { $0.hasPrefix(redis.layout.spacePrefix(0)) }
         for name in heads + names.filter({ _ in Int.random(in: 0..<6, using: &random) == 0 }) {
             guard let record = redis.records[name], var bytes = record.value, !bytes.isEmpty else { continue }
             // The magic mostly stays, because without it a value is just a string.
@@ -76,7 +76,7 @@ struct CommandFuzzTests {
     }
 
     @Test(arguments: [false, true])
-    func noInputTrapsAndNoErrorWrites(isCorrupt: Bool) {
+    func noInputCrashesAndFailedCommandsWriteNothing(isCorrupt: Bool) {
         let redis = populated()
         let intact = redis.records
         var random = SplitMix64(seed: isCorrupt ? 1 : 2)

@@ -124,7 +124,7 @@ import Testing
         #expect(field("entries-added", of: redis("xinfo", "stream", "x")) == ":4")
     }
 
-    @Test func groupsBelongToTheKey() throws {
+    @Test func groupsAreCopiedRenamedAndDeletedWithTheirKey() throws {
         redis.limits.pageBytes = 128
         try add(1...60)
         redis.expectTranscript(
@@ -138,8 +138,8 @@ import Testing
             xpending z g => [:59 2-0 60-0 [[a 59]]]
             """)
         let balances = redis.records.compactMap { key, record -> UInt64? in
-            guard key.hasPrefix(Array("{test}!p/".utf8)) else { return StoredLinks.balance(ofHead: record.value!) }
-            return StoredLinks.balance(
+            guard key.hasPrefix(Array("{test}!p/".utf8)) else { return StoredLinks.linkChecksum(ofHead: record.value!) }
+            return StoredLinks.linkChecksum(
                 ofPage: Int(key.bytes.text.split(separator: "/").last!, radix: 16)!, record.value!)
         }
         #expect(balances.count == pages + 2 && balances.reduce(0, &+) == 0)
@@ -191,7 +191,7 @@ import Testing
         #expect(try CommandTable.resolve(arguments).keys(in: arguments) == [[0x78]])
     }
 
-    @Test func storedBytes() throws {
+    @Test func theStoredFormatIsFixed() throws {
         redis.now = 5
         redis.expectTranscript(
             "xadd x 1-2 f v\nxadd x 3-4 f v\nxdel x 3-4\nxgroup create x g 0\nxreadgroup group g a streams x >")
@@ -206,7 +206,7 @@ import Testing
         #expect(items.map(\.key) == keys && items.map(\.value) == values)
     }
 
-    @Test func aChangedByteNeverTraps() throws {
+    @Test func aCorruptByteNeverCausesACrash() throws {
         try add(1...2)
         redis.expectTranscript("xgroup create x g 0\nxreadgroup group g a count 1 streams x >")
         let entry = try redis.storedEntry("x")

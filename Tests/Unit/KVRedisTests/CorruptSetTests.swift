@@ -13,7 +13,7 @@ import Testing
             ["xrange k - +", "xadd k maxlen ~ 0 * f v", "xread streams k 0", "xdel k 2"]
         ),
     ])
-    func aChangedByteIsReportedOrHarmless(setup: [String], commands: [String]) throws {
+    func aCorruptByteIsReportedOrHarmless(setup: [String], commands: [String]) throws {
         let redis = MemoryDatabase()
         redis.expectTranscript(setup.joined(separator: "\n"))
         let entry = try redis.storedEntry("k")

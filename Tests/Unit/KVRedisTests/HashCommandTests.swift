@@ -22,7 +22,7 @@ struct HashCommandTests {
         ("HDEL h a b c", ":3", "%0"), ("HINCRBY h a -3", ":-2", "%3 a -2 b 2.5 c text"),
         ("HINCRBY h d 3", ":3", "%4 a 1 b 2.5 c text d 3"), ("HINCRBYFLOAT h b 0.1", "2.6", "%3 a 1 b 2.6 c text"),
     ])
-    func changes(command: String, reply: String, contents: String) {
+    func writeCommandsReplyAndUpdateTheHash(command: String, reply: String, contents: String) {
         #expect(run(command) == reply)
         #expect(run("HGETALL h") == contents)
         #expect(database.records.isEmpty == (contents == "%0"))
@@ -41,12 +41,12 @@ struct HashCommandTests {
         ("HINCRBYFLOAT none a inf", "-ERR value is NaN or Infinity"), ("HRANDFIELD h 1 x", "-ERR syntax error"),
         ("HRANDFIELD h -9223372036854775807 WITHVALUES", "-ERR value is out of range"),
     ])
-    func writesNothing(command: String, reply: String) {
+    func readsNoOpsAndErrorsWriteNothing(command: String, reply: String) {
         #expect(run(command) == reply)
         #expect(database.writes == 0)
     }
 
-    @Test func randomFields() {
+    @Test func hrandfieldReturnsRandomFields() {
         #expect(Set((0..<50).map { _ in run("HRANDFIELD h") }) == ["a", "b", "c"])
         #expect(Set((0..<50).map { _ in run("HRANDFIELD h 2") }).count == 6)
         #expect(run("HRANDFIELD h 9").split(separator: " ").sorted() == ["*3", "a", "b", "c"])
@@ -55,7 +55,7 @@ struct HashCommandTests {
         #expect(run("HRANDFIELD h -2 WITHVALUES") == "*2 *2 a 1 *2 a 1")
     }
 
-    @Test func rejectsRepliesThatRepeatTooMuch() {
+    @Test func rejectsOversizedRepliesOfRepeatedFields() {
         let error = "-ERR value is out of range: the reply would exceed \(CommandLimits.replyBytes) bytes"
         #expect(run("HRANDFIELD h -9223372036854775807") == error)
         database.run([Array("HSET".utf8), [0x67], [0x66], Bytes(repeating: 0, count: (1 << 20) - 64)])
@@ -63,7 +63,7 @@ struct HashCommandTests {
         #expect(run("HMGET g" + String(repeating: " f", count: 65)) == error)
     }
 
-    @Test func scanMissesNoFieldThatStays() {
+    @Test func scanReturnsEveryFieldThatIsNotRemoved() {
         database.limits.pageBytes = 128
         run("HSET g " + (100..<400).map { "\($0) v" }.joined(separator: " "))
         var (cursor, seen, calls) = ("0", [String](), 0)

@@ -11,7 +11,7 @@ import Testing
 
     private func set(_ value: Bytes) { redis.run([Array("set".utf8), [0x68], value]) }
 
-    @Test func aSparseValueHasTheBytesOfRedis() {
+    @Test func aSparseValueHasTheSameBytesAsInRedis() {
         #expect(redis("pfadd", "h", "a", "", "a longer element") == .integer(1))
         #expect(redis("get", "h") == .bulk(Self.header + [67, 244, 128, 83, 59, 132, 90, 115, 132, 78, 87]))
         #expect(redis("pfadd", "h", "a") == .integer(0) && redis.writes == 0)

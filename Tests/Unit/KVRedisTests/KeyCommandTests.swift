@@ -50,7 +50,7 @@ struct KeyCommandTests {
         #expect(redis.records.isEmpty)
     }
 
-    @Test func aKeyIsAbsentFromItsDeadlineOn() {
+    @Test func aKeyIsAbsentOnceItsDeadlineIsReached() {
         redis("SET", "k", 7, "PX", 10)
         redis.now += 9
         redis.expectSession("PTTL k => 1")
@@ -85,7 +85,7 @@ struct KeyCommandTests {
             """)
     }
 
-    @Test func aPagedListMovesWithoutItsPagesAndACopyIsIndependent() throws {
+    @Test func aPagedListMovesWithoutRewritingItsPagesAndACopyIsIndependent() throws {
         redis.limits.pageBytes = 96
         for number in 0..<100 { redis("RPUSH", "a", number) }
         redis.expectSession("RENAME a b => OK")
@@ -101,7 +101,7 @@ struct KeyCommandTests {
             SELECT 1 => OK
             LRANGE b 49 50 => ['49' '50']
             """)
-        #expect(!redis.records.keys.contains { $0.hasPrefix(redis.layout.reclaimQueue) })
+        #expect(!redis.records.keys.contains { $0.hasPrefix(redis.layout.reclaimTasksPrefix) })
     }
 
     @Test func aFailedRenameKeepsTheSource() {

@@ -22,7 +22,7 @@ struct KeyListingTests {
 
         func read(_ keys: [Key]) -> [Record?] {
             keys.map { key in
-                key == environment.layout.root
+                key == environment.layout.rootKey
                     ? nil : Record(key: key, version: Version(ballot: .zero, sequence: 1), value: value, expiresAt: 0)
             }
         }
@@ -46,7 +46,7 @@ struct KeyListingTests {
             let context = CommandContext(keyspace: keyspace, environment: environment, database: 0, version: .resp2)
             (context.isStandalone, context.resumePosition) = (isStandalone, position)
             let arguments = command.split(separator: " ").map { Array($0.utf8) }
-            return (try context.call(CommandTable.resolve(arguments), arguments), context.continuation)
+            return (try context.call(CommandTable.resolve(arguments), arguments), context.nextResumePosition)
         }
     }
 
@@ -122,7 +122,7 @@ struct KeyListingTests {
         #expect(Set(try pages { redis("SCAN", $0, "COUNT", 1_000) }.joined()).count == 50)
     }
 
-    @Test func dbsizeContinuesLaterOnlyWhenStandalone() throws {
+    @Test func dbsizeRunsInStepsOnlyAsAStandaloneCommand() throws {
         let store = Store(count: 10_007)
         store.deleted = 3..<9_998
         let (first, position) = try store.run("DBSIZE")
@@ -131,7 +131,7 @@ struct KeyListingTests {
         #expect(try store.run("DBSIZE", isStandalone: false) == (.integer(12), nil))
     }
 
-    @Test func walksOverTooManyRecordsFail() throws {
+    @Test func scansOverTooManyRecordsFail() throws {
         let store = Store(count: 1_000_000)
         store.deleted = 0..<999_999
         #expect(throws: CommandAbort.self) { try store.run("KEYS *", isStandalone: false) }
@@ -147,7 +147,7 @@ struct KeyListingTests {
         let records = RecordSet(source: store, now: 1, limits: store.limits)
         let first = try records.scan(prefix: [], after: nil, limit: 1)
         #expect(first.keys.isEmpty && first.reach != nil)
-        #expect(records.budget.work >= 100_000 + 1_500 * KeyScan.maximumEntries(forLimit: 1))
+        #expect(records.budget.totalWork >= 100_000 + 1_500 * KeyScan.maximumEntries(forLimit: 1))
         #expect(try records.scan(prefix: [], after: nil, limit: 1) == first)
         #expect(store.scans == 1)
         #expect(try records.scan(prefix: [], after: first.reach, limit: 1).reach != first.reach)
@@ -169,7 +169,7 @@ struct KeyListingTests {
         #expect(Set(keys.map { $0[leadingDigit] }).count == 10)
     }
 
-    @Test func randomkeyRarelyReturnsAKeyThatIsABranchOfItsOwn() throws {
+    @Test func randomkeyIsNotBiasedTowardsAKeyThatIsAPrefixOfOthers() throws {
         let store = Store(count: 131) { $0 == 0 ? "p" : "p\($0 <= 65 ? "a" : "b")\(100 + $0)" }
         let draws = try (0..<600).count { _ in try store.run("RANDOMKEY").0 == .text("p") }
         #expect((1..<30).contains(draws))

@@ -51,23 +51,23 @@ import Testing
         #expect(try messages(of: "move a 15") == ["__keyspace@0__:a move_from", "__keyspace@15__:a move_to"])
     }
 
-    @Test func aChannelBeyondTheLimitGetsNoEvent() throws {
+    @Test func aChannelWithAnOverlongNameGetsNoEvent() throws {
         try enable("KE$")
         let key = String(repeating: "k", count: CommandLimits.channelBytes - "__keyspace@0__:".count)
         #expect(try messages(of: "set \(key) 1").count == 2)
         #expect(try messages(of: "set \(key)k 1") == ["__keyevent@0__:set \(key)k"])
     }
 
-    @Test func eventsDoNotUseTheRequestsLimitOfWork() throws {
+    @Test func eventsDoNotCountTowardsTheRequestsWorkLimit() throws {
         try enable("KEAn")
         let arguments = ["mset", "a", "1", "b", "2"].map { Array($0.utf8) }
         let work = try redis.commit { context in
             _ = try context.call(CommandTable.resolve(arguments), arguments)
-            return context.budget.work
+            return context.budget.totalWork
         }
         redis("del", "a", "b")
         // The two further lookups find out whether the keys are new.
-        redis.limits.work = work + 2 * Work.lookup
+        redis.limits.workUnits = work + 2 * Work.lookup
         #expect(try messages(of: "mset a 1 b 2").count == 8)
     }
 
@@ -83,10 +83,10 @@ import Testing
 
     @Test func theSettingIsATrailingFieldOfTheRoot() throws {
         try enable("Ex")
-        #expect(redis.records[redis.layout.root]?.value == Root().stored + [0x82, 0x02])
+        #expect(redis.records[redis.layout.rootKey]?.value == Root().encoded + [0x82, 0x02])
         try enable("xE")
         #expect(redis.writes == 0)
         try enable("")
-        #expect(redis.records[redis.layout.root]?.value == Root().stored)
+        #expect(redis.records[redis.layout.rootKey]?.value == Root().encoded)
     }
 }

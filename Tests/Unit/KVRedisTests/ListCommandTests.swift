@@ -28,7 +28,7 @@ struct ListCommandTests {
         ("LMPOP 2 none l RIGHT COUNT 2", "*2 l *2 a c", "abcab"), ("BLMPOP 0 1 l LEFT", "*2 l *1 a", "bcabca"),
         ("BLPOP none l 0", "*2 l a", "bcabca"), ("BRPOP l hash 0.5", "*2 l a", "abcabc"),
     ])
-    func changes(command: String, reply: String, contents: String) {
+    func writeCommandsReplyAndUpdateTheList(command: String, reply: String, contents: String) {
         #expect(run(command) == reply)
         #expect(run("LRANGE l 0 -1").split(separator: " ").dropFirst().joined() == contents)
         #expect(database.records.count > 1 || contents.isEmpty)
@@ -51,7 +51,7 @@ struct ListCommandTests {
         ("LMPOP 1 l LEFT COUNT 0", "-ERR count should be greater than 0"), ("BLPOP l -1", "-ERR timeout is negative"),
         ("RPOPLPUSH l hash", "-" + CommandError.wrongType.message),
     ])
-    func writesNothing(command: String, reply: String) {
+    func readsNoOpsAndErrorsWriteNothing(command: String, reply: String) {
         #expect(run(command) == reply)
         #expect(database.writes == 0)
     }

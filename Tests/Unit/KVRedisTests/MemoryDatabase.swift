@@ -17,8 +17,10 @@ final class MemoryDatabase: RecordSource, CommandEnvironment {
     private(set) var writes = 0
     private var sequence: UInt64 = 0
 
-    func waiters(for key: Bytes, in database: Int, type: ValueType, group: Bytes?, before ticket: UInt64?) -> Int { 0 }
-    var patterns: [Bytes: Int] { [:] }
+    func waiterCount(for key: Bytes, in database: Int, type: ValueType, group: Bytes?, before ticket: UInt64?) -> Int {
+        0
+    }
+    var subscriberCountsByPattern: [Bytes: Int] { [:] }
     var subscriptions: [[Topic: Int]] { [] }
 
     func read(_ keys: [Key]) -> [Record?] {
@@ -38,7 +40,7 @@ final class MemoryDatabase: RecordSource, CommandEnvironment {
         (reads, writes) = (0, 0)
         let set = RecordSet(source: self, now: now, limits: limits)
         let keyspace = Keyspace(records: set, layout: layout, seed: sequence << 32)
-        keyspace.level = level
+        keyspace.clusterLevel = level
         let context = CommandContext(keyspace: keyspace, environment: self, database: database, version: version)
         let result = try body(context)
         database = context.database

@@ -7,7 +7,7 @@ struct MemoryUsageTests {
 
     private var storedBytes: Int { database.records.reduce(0) { $0 + $1.key.bytes.count + $1.value.value!.count } }
 
-    @Test func oneRecordIsExact() {
+    @Test func usageOfASingleRecordIsExact() {
         #expect(database("MEMORY", "USAGE", "k") == .null)
         database("SET", "k", "value")
         #expect(database("MEMORY", "USAGE", "k") == .count(storedBytes))
@@ -16,7 +16,7 @@ struct MemoryUsageTests {
     }
 
     @Test(arguments: [20, 1_000], [0, 5])
-    func pagesAreEstimated(length: Int, samples: Int) {
+    func usageOfAPagedCollectionIsEstimated(length: Int, samples: Int) {
         database.run(
             [Array("RPUSH".utf8), [0x6B]] + Array(repeating: Bytes(repeating: 1, count: length), count: 1_000))
         guard case .integer(let bytes) = database("MEMORY", "USAGE", "k", "SAMPLES", samples) else {

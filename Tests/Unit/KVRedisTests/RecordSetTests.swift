@@ -75,8 +75,8 @@ struct RecordSetTests {
         #expect(records.writes.isEmpty)
     }
 
-    @Test func limitsApplyToEachUnit() throws {
-        let records = open { ($0.writtenRecords, $0.writtenBytes, $0.readRecords) = (1, 2, 1) }
+    @Test func limitsApplyToEachRequestSeparately() throws {
+        let records = open { ($0.writtenRecords, $0.writtenBytes, $0.maximumReadKeys) = (1, 2, 1) }
         _ = try records.get(a)
         #expect(throws: CommandAbort.overLimit("reads more than 1 keys")) { try records.get(b) }
         for _ in 0..<3 { try records.put(a, .init([1, 2])) }

@@ -40,7 +40,7 @@ struct RequestBudgetTests {
         return redis.run(BudgetCases.arguments(of: line, repetitions: 300))
     }
 
-    @Test func everyCommandHasACase() {
+    @Test func everyCommandHasABudgetTestCase() {
         let covered = (BudgetCases.expensive + BudgetCases.cheap).map { String($0.prefix { $0 != " " }) }
         // The listener itself handles the commands without a handler, and they touch no stored data.
         let commands = CommandTable.groups.flatMap(\.commands).filter { $0.handler != nil }.map(\.name)
@@ -48,7 +48,7 @@ struct RequestBudgetTests {
     }
 
     @Test func aSmallBudgetStopsExpensiveCommands() {
-        redis.limits.work = Self.work
+        redis.limits.workUnits = Self.work
         for line in BudgetCases.expensive {
             #expect(run(line) == CommandAbort.tooMuchWork.error.reply, "\(line)")
             #expect(redis.reads <= Self.work / Work.read, "\(line)")
@@ -57,7 +57,7 @@ struct RequestBudgetTests {
     }
 
     @Test func aSmallBudgetIsEnoughForCheapCommands() {
-        (redis.limits.work, redis.limits.memoryBytes) = (Self.work, 32 << 10)
+        (redis.limits.workUnits, redis.limits.memoryBytes) = (Self.work, 32 << 10)
         for line in BudgetCases.cheap {
             if case .error(let message) = run(line) { Issue.record("\(line): \(message.text)") }
         }
@@ -93,7 +93,7 @@ struct RequestBudgetTests {
 
     @Test func aSlowPatternIsStoppedWithinOneMatch() {
         redis("sadd", "long", String(repeating: "a", count: 60_000))
-        redis.limits.work = 1_000_000
+        redis.limits.workUnits = 1_000_000
         #expect(redis("sscan", "long", 0, "match", "b*") == .array([.text("0"), .array([])]))
         for pattern in [
             "*" + String(repeating: "a", count: 30_000) + "b", "*[" + String(repeating: "b", count: 30_000),
@@ -122,7 +122,7 @@ struct RequestBudgetTests {
         }
     }
 
-    @Test(arguments: [8, 9]) func anOversizedValueNamesAnUnfinishedUpgrade(level: Int) {
+    @Test(arguments: [8, 9]) func theErrorForAnOversizedValueMentionsAnUnfinishedUpgrade(level: Int) {
         let redis = MemoryDatabase()
         (redis.level, redis.limits.valueBytes) = (level, 4)
         let hint = level == 8 ? "; values above max_value_bytes need `kv upgrade finish`" : ""
@@ -132,15 +132,15 @@ struct RequestBudgetTests {
     }
 
     #if Redis
-    @Test func aScriptCannotCatchTheBudget() {
+    @Test func aScriptCannotCatchABudgetError() {
         let redis = MemoryDatabase.withLua()
-        redis.limits.work = 100_000
+        redis.limits.workUnits = 100_000
         let script = "redis.call('set', 'k', 1) for i = 1, 1000 do pcall(redis.pcall, 'get', 'k') end return 1"
         #expect(redis.lua(script) == CommandAbort.tooMuchWork.error.reply)
         #expect(redis.records.isEmpty)
     }
 
-    @Test func aScriptCannotCatchAnOversizedValue() {
+    @Test func aScriptCannotCatchAnOversizedValueError() {
         let redis = MemoryDatabase.withLua()
         redis.limits.valueBytes = 200
         let error = redis.luaError("redis.call('set', 'k', 1) pcall(redis.pcall, 'hset', 'h', 'f', ('v'):rep(201))")

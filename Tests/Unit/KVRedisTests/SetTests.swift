@@ -9,7 +9,7 @@ import Testing
         redis.run((["sadd", key] + members.map(String.init)).map { Array($0.utf8) })
     }
 
-    @Test func repliesAndErrors() {
+    @Test func setCommandsReturnTheExpectedRepliesAndErrors() {
         redis.expectTranscript(
             """
             sadd s b a _ a => :3
@@ -130,7 +130,7 @@ import Testing
         redis.expectTranscript("sadd s abcd abcde => !ERR string exceeds maximum allowed size\nscard s => :0")
     }
 
-    @Test func storedBytes() throws {
+    @Test func theStoredFormatIsFixed() throws {
         redis("sadd", "s", "bc", "a")
         #expect(try redis.storedEntry("s").payload == [0, 0, 1, 8, 0, 2, 0x61, 0, 4, 0x62, 0x63, 0])
     }

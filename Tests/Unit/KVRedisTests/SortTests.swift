@@ -10,7 +10,7 @@ import Testing
         }
     }
 
-    @Test func ordersAndLimits() {
+    @Test func sortAppliesOrderAndLimitOptions() {
         redis.expectTranscript(
             """
             rpush l 10 9 _ -inf 1e1
@@ -33,7 +33,7 @@ import Testing
             """)
     }
 
-    @Test func patternsAndStore() throws {
+    @Test func sortAppliesByGetAndStoreOptions() throws {
         try store(["w:a": "2", "w:b": "-1", "w:c->": "arrow"])
         redis.expectTranscript(
             """
@@ -63,7 +63,7 @@ import Testing
         redis.expectTranscript("sort l" + String(repeating: " get #", count: 1_500) + " => !ERR value is out of range")
     }
 
-    @Test func theLastDestinationIsAKey() throws {
+    @Test func onlyTheLastStoreDestinationIsReportedAsAKey() throws {
         let arguments = "sort a store b store c by store get store".split(separator: " ").map { Array($0.utf8) }
         #expect(try CommandTable.resolve(arguments).keys(in: arguments).map(\.text) == ["a", "c"])
     }

@@ -5,7 +5,7 @@ import Testing
 @Suite struct SortedSetTests {
     let redis = MemoryDatabase()
 
-    @Test func addOptions() {
+    @Test func zaddAppliesItsOptions() {
         redis.expectTranscript(
             """
             zadd z xx 1 a => :0
@@ -31,7 +31,7 @@ import Testing
             """)
     }
 
-    @Test func zerosAreEqualAndInfinitiesAreScores() {
+    @Test func signedZerosAreEqualAndInfinitiesAreValidScores() {
         redis.expectTranscript(
             """
             zadd z 0 a -0 b 0 c -inf low inf high -5e-324 below 5e-324 above
@@ -45,7 +45,7 @@ import Testing
             """)
     }
 
-    @Test func ranges() {
+    @Test func rangeCommandsSelectByRankScoreAndLexicalOrder() {
         redis.expectTranscript(
             """
             zadd z 0 _ 0 a 0 ab 0 b 0 c
@@ -73,7 +73,7 @@ import Testing
             """)
     }
 
-    @Test func pops() {
+    @Test func popCommandsRemoveTheLowestOrHighestScores() {
         redis.expectTranscript(
             """
             zadd z 1 a 2 b 3 c 4 d 5 e 6 f 7 g
@@ -107,7 +107,7 @@ import Testing
         #expect(wait?.keys == [[0x61], [0x62]] && wait?.type == .zset && wait?.timeout == 1_500)
     }
 
-    @Test func algebra() {
+    @Test func unionIntersectionAndDifferenceCombineSets() {
         redis.expectTranscript(
             """
             zadd a 1 x 2 y inf z
@@ -144,7 +144,7 @@ import Testing
         }
     }
 
-    @Test func randomMembers() {
+    @Test func zrandmemberHandlesCountsAndOptions() {
         redis.expectTranscript(
             """
             zrandmember z => null
@@ -246,7 +246,7 @@ import Testing
         }
     }
 
-    @Test func storedBytes() throws {
+    @Test func theStoredFormatIsFixed() throws {
         redis("zadd", "z", 1, "a", -2, "b")
         let (one, minusTwo): (Bytes, Bytes) = (
             [0xBF, 0xF0, 0, 0, 0, 0, 0, 0], [0x3F] + Bytes(repeating: 0xFF, count: 7)

@@ -24,7 +24,7 @@ struct StoredFormatTests {
         #expect(try name(of: key) == "{test}0/" + stored)
     }
 
-    @Test func longKeysAreCutAtACharacter() throws {
+    @Test func longKeysAreTruncatedAtACharacterBoundary() throws {
         let letters = String(repeating: "a", count: 400)
         #expect(try name(of: Array(letters.utf8)) == "{test}0/" + letters)
         #expect(
@@ -38,11 +38,11 @@ struct StoredFormatTests {
 
     @Test func internalRecordsHaveFixedNames() {
         let layout = redis.layout
-        #expect(layout.root.description == "{test}!root")
-        #expect([15, 1 << 63].map { layout.space($0).text } == ["{test}15/", "{test}8000000000000000/"])
-        #expect(layout.page(26, of: 255).description == "{test}!p/ff/1a")
-        #expect(layout.scripts(generation: 255).text == "{test}!s/ff/")
-        #expect(layout.deduplication(sender: 255, part: 10).description == "{test}!d/ff/10")
+        #expect(layout.rootKey.description == "{test}!root")
+        #expect([15, 1 << 63].map { layout.spacePrefix($0).text } == ["{test}15/", "{test}8000000000000000/"])
+        #expect(layout.pageKey(26, of: 255).description == "{test}!p/ff/1a")
+        #expect(layout.scriptsPrefix(generation: 255).text == "{test}!s/ff/")
+        #expect(layout.deduplicationKey(sender: 255, part: 10).description == "{test}!d/ff/10")
     }
 
     @Test(arguments: ["", "Jobs", "a}b", "é", String(repeating: "a", count: 33)])
@@ -87,7 +87,7 @@ struct StoredFormatTests {
         }
     }
 
-    @Test func theValueOfACutKeyHoldsTheKey() throws {
+    @Test func theValueOfATruncatedKeyContainsTheFullKey() throws {
         let key = Bytes(repeating: 0x61, count: 401)
         redis.run([Array("SET".utf8), key, [7]])
         #expect(try value(at: name(of: key)) == header + [0, 0x91, 3] + key + [7])
@@ -95,9 +95,9 @@ struct StoredFormatTests {
         #expect(redis.records.values.map(\.value) == [[7]])
     }
 
-    @Test func aCollectionHeadRoundTripsAndItsPrefixesAreRejected() throws {
+    @Test func aCollectionHeadRoundTripsAndIsRejectedIfTruncated() throws {
         var entry = Entry(type: .hash, payload: [9])
-        (entry.count, entry.tree, entry.pageCount) = (300, 5, 2)
+        (entry.count, entry.treeID, entry.pageCount) = (300, 5, 2)
         try redis.commit { try $0.put([0x6B], entry) }
         let stored = header + [4, 0, 0xAC, 2, 5, 2, 0, 9]
         #expect(try value(at: "{test}0/k") == stored)
@@ -109,7 +109,7 @@ struct StoredFormatTests {
         #expect(ValueType.allCases.map { "\($0.rawValue)\($0.name)" }.joined() == "0string1list2set3zset4hash5stream")
     }
 
-    @Test func theRootListsTheSpaces() throws {
+    @Test func theRootRecordMapsDatabasesToSpaces() throws {
         redis("SWAPDB", 0, 1)
         let spaces: Bytes = [1, 0] + Bytes(2...15)
         #expect(try value(at: "{test}!root") == header + [17, 16] + spaces + [0])
@@ -126,8 +126,8 @@ struct StoredFormatTests {
         root.eventClasses = try EventClasses(parsing: Array(setting.utf8), level: 9)
         let start: Bytes = header + [17, 16] + Bytes(0...15)
         let stored: Bytes = start + [0] + bits
-        #expect(root.stored == stored)
-        #expect(try Root(stored: stored) == root)
+        #expect(root.encoded == stored)
+        #expect(try Root(encoded: stored) == root)
     }
 
     @Test func streamMetadataEndsWithTheDestroyedGroups() throws {
@@ -137,13 +137,14 @@ struct StoredFormatTests {
         let metadata = try StreamMetadata(&reader, count: 0)
         #expect(metadata.lastID == StreamID(milliseconds: 1, sequence: 2))
         #expect(metadata.maxDeletedID == StreamID(milliseconds: 3, sequence: 4))
-        #expect(metadata.entriesAdded == 300 && metadata.lastNumber == 7 && metadata.destroyedGroups == [5, 6])
+        #expect(
+            metadata.entriesAdded == 300 && metadata.lastAllocatedNumber == 7 && metadata.destroyedGroups == [5, 6])
         #expect(metadata.stored == stored)
     }
 
     @Test func reclaimTasksFollowTheirCollection() throws {
         var entry = Entry(type: .list, payload: [], expiresAt: 1 << 44)
-        (entry.count, entry.tree, entry.pageCount) = (1, 0x7F, 1)
+        (entry.count, entry.treeID, entry.pageCount) = (1, 0x7F, 1)
         try redis.commit { try $0.put([0x61], entry) }
         redis("RENAME", "a", "b")
         let due: Bytes = [0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 4]

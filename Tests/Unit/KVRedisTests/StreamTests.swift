@@ -5,7 +5,7 @@ import Testing
 @Suite struct StreamTests {
     let redis = MemoryDatabase()
 
-    @Test func identifiers() {
+    @Test func xaddGeneratesAndValidatesIDs() {
         redis.expectTranscript(
             """
             xadd x nomkstream * f v => null
@@ -32,7 +32,7 @@ import Testing
             """)
     }
 
-    @Test func rangesAndReads() {
+    @Test func rangeAndReadCommandsSelectEntriesByID() {
         redis.expectTranscript(
             """
             xadd x 1-1 a b c _
@@ -71,12 +71,12 @@ import Testing
         redis("sadd", "y", "another type")
         let reply = try redis.commit { context in
             context.ticket = 1
-            return try context.call(command, #require(wait.retry))
+            return try context.call(command, #require(wait.retryArguments))
         }
         #expect(reply.transcribed == "[[x [[8-1 [f new]]]]]")
     }
 
-    @Test func trimming() {
+    @Test func xtrimTrimsByLengthOrMinimumID() {
         for id in 1...350 { redis("xadd", "x", id, "f", "v") }
         redis.expectTranscript(
             """
@@ -124,7 +124,7 @@ import Testing
         #expect(redis("xlen", "x") == .count(model.count))
     }
 
-    @Test func storedBytes() throws {
+    @Test func theStoredFormatIsFixed() throws {
         redis.level = 8
         redis("xadd", "x", "258-3", "f", "vw")
         let id: Bytes = [0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 0, 0, 0, 3]

@@ -150,7 +150,7 @@ struct StringCommandTests {
             """)
     }
 
-    @Test func bitsAreAddressedFromTheMostSignificant() {
+    @Test func bitsAreAddressedFromTheMostSignificantBit() {
         redis.expectSession(
             """
             BITPOS k 0 => 0

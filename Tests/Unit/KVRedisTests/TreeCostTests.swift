@@ -24,7 +24,7 @@ struct TreeCostTests {
         #expect(database("LRANGE", "t", 0, -1) == .array(numbers(1_500..<1_600).map(Reply.bulk)))
     }
 
-    @Test func oneElementCostsOnePath() throws {
+    @Test func accessingOneElementTouchesOnePagePerTreeLevel() throws {
         database.limits.pageBytes = 256
         let height = try database.editTree(.hash) { tree in
             for number in 0..<10_000 { try tree.append(Array(String(100_000 + number).utf8), [1]) }
@@ -105,7 +105,7 @@ struct TreeCostTests {
 
         #expect(database("LTRIM", "t", 1_000, 1_049) == .ok)
         #expect(database("LRANGE", "t", 0, -1) == .array(numbers(1_000..<1_050).map(Reply.bulk)))
-        #expect(try database.head().tree != head.tree)
+        #expect(try database.head().treeID != head.treeID)
         #expect(try database.head().expiresAt == head.expiresAt)
         try database.checkTreeStructure()
     }

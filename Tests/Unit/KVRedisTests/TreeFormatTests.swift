@@ -21,13 +21,13 @@ struct TreeFormatTests {
         database.records[key] = value.map { Record(key: key, version: database.records[key]!.version, value: $0) }
     }
 
-    @Test func smallHeadIsPinned() throws {
+    @Test func smallHeadHasAFixedFormat() throws {
         database("HSET", "t", "b", "22", "a", "1")
         let payload: Bytes = [0, 0, 1, 10, 0, 2, 0x61, 2, 0x31, 2, 0x62, 4, 0x32, 0x32]
         #expect(database.records.values.map(\.value) == [[0xFF] + "kvredis".utf8 + [1, 4, 0, 2, 0, 0] + payload])
     }
 
-    @Test func pagesArePinned() throws {
+    @Test func pagesHaveAFixedFormat() throws {
         database.limits.pageBytes = 32
         let (long, short) = (Bytes(repeating: 0x61, count: 17), Bytes(repeating: 0x76, count: 10))
         var stamp = Bytes()
@@ -48,7 +48,7 @@ struct TreeFormatTests {
             [[0], [4, 0x62, 0x63], [20], short],
         ]
         for (number, body) in zip(1..., bodies) {
-            let key = try Key(validating: Array("{test}!p/\(String(head.tree, radix: 16))/\(number)".utf8))
+            let key = try Key(validating: Array("{test}!p/\(String(head.treeID, radix: 16))/\(number)".utf8))
             let parts: [Bytes] = [[0xFF], Array("kvredis".utf8), [1, 16], stamp] + body
             #expect(database.records[key]?.value == parts.flatMap { $0 })
         }
@@ -80,7 +80,7 @@ struct TreeFormatTests {
         #expect(database.records.isEmpty)
     }
 
-    @Test func garbageNeverTraps() throws {
+    @Test func garbageInputNeverCausesACrash() throws {
         fillHash()
         let (intact, keys) = (database.records, database.records.keys.sorted())
         var (random, reported) = (SplitMix64(seed: 1), 0)
@@ -95,7 +95,7 @@ struct TreeFormatTests {
             overwrite(key, with: bytes)
             if database("HGETALL", "t") == corrupt { reported += 1 }
             database("HSET", "t", "0", "x", "pq", "y", String(repeating: "p", count: 30), "z")
-            _ = try? database.editTree(.hash) { try $0.keep(ranks: 3..<6) }
+            _ = try? database.editTree(.hash) { try $0.keepOnly(ranks: 3..<6) }
             database.records = intact
         }
         #expect(reported > 200)

@@ -23,9 +23,9 @@ extension MemoryDatabase {
 
     /// Does the background reclaimer's job for all tasks that are due.
     func reclaimTrees() throws {
-        for (key, record) in records where key.hasPrefix(layout.reclaimQueue) {
-            let task = try ReclaimTask(stored: record.value!)
-            guard task.due <= now else { continue }
+        for (key, record) in records where key.hasPrefix(layout.reclaimTasksPrefix) {
+            let task = try ReclaimTask(encoded: record.value!)
+            guard task.dueAt <= now else { continue }
             records = records.filter { $0.key != key && !$0.key.hasPrefix(task.prefix(in: layout)) }
         }
     }
@@ -39,7 +39,7 @@ extension MemoryDatabase {
             let collection = try TreeCollection(Self.treeKey, entry: entry, context)
             for root in collection.roots {
                 try TreePages.forEachRecord(below: root, in: collection.store) { page, record in
-                    reachable.append(layout.page(UInt64(page), of: entry.tree))
+                    reachable.append(layout.pageKey(UInt64(page), of: entry.treeID))
                     #expect(record[18] == 0xFF || record.count <= limits.pageBytes * 3 / 2 + 150)
                 }
                 #expect(root.isLeaf || root.cellCount > 1, sourceLocation: sourceLocation)

@@ -10,8 +10,8 @@ import Testing
 
     private func check(_ marker: WriteSetMarker, is fields: Bytes) {
         let stored: Bytes = header + [17, 1] + fields
-        #expect(marker.stored == stored)
-        #expect(WriteSetMarker(stored: stored) == marker)
+        #expect(marker.encoded == stored)
+        #expect(WriteSetMarker(encoded: stored) == marker)
     }
 
     /// Checks that the last step is stored as these parts, and that reading them gives its writes.
@@ -43,10 +43,10 @@ import Testing
 
     @Test func `a marker lists superseded writes and steps that were applied early`() {
         var marker = WriteSetMarker(id: 5, steps: 0..<5, root: [0xEE])
-        marker.noteApplied(3)
+        marker.markApplied(3)
         marker.supersede(write: 0, of: 2)
         marker.supersede(write: 9, of: 2)
-        marker.noteApplied(0)
+        marker.markApplied(0)
         check(marker, is: [5, 1, 4, 2, 2, 2, 0b01, 0b10, 3, 0, 0xEE])
     }
 
@@ -78,6 +78,6 @@ import Testing
         let stored: Bytes = header + [19, 3, 0xAB, 1, 0, 0]
         #expect(key.description == "{test}!r/0000000000000000-3-ab")
         #expect(value == RecordSet.Value(stored))
-        #expect(try ReclaimTask(stored: stored).prefix(in: redis.layout).text == "{test}!w/ab/")
+        #expect(try ReclaimTask(encoded: stored).prefix(in: redis.layout).text == "{test}!w/ab/")
     }
 }

@@ -62,19 +62,19 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
 
     /// Nodes of release 0.3.0 send these cursors to leaders.
     @Test func `the cursors that start a scan have fixed values`() {
-        #expect(BackupCursor.writerStart == BackupCursor(scan: .zero, offset: 0))
-        #expect(BackupCursor.readerStart(token: "a") == BackupCursor(scan: .zero, offset: 0xAF63_DC4C_8601_EC8D))
+        #expect(BackupCursor.startForWriter == BackupCursor(scan: .zero, offset: 0))
+        #expect(BackupCursor.startForReader(token: "a") == BackupCursor(scan: .zero, offset: 0xAF63_DC4C_8601_EC8D))
     }
 
-    @Test func `the scan with the lowest rank gives way`() throws {
+    @Test func `the scan with the lowest rank is evicted`() throws {
         let (reader, narrow, writer) = (
             Download(script), Download(script, id: 2, prefix: "k1"), Download(script, id: 3)
         )
-        writer.request.cursor = .writerStart
+        writer.request.cursor = .startForWriter
         let ranks = [narrow, reader, writer].map { BackupRank($0.request, now: script.now) }
-        #expect(ranks.map { rank in ranks.count(where: rank.displaces) } == [0, 1, 2])
+        #expect(ranks.map { rank in ranks.count(where: rank.mayReplace) } == [0, 1, 2])
         let later = BackupRank(reader.request, now: script.now + 10_000)
-        #expect(ranks.map(later.displaces) == [true, true, false])
+        #expect(ranks.map(later.mayReplace) == [true, true, false])
         for download in [writer, narrow, reader] { #expect(download.step() == .scanning) }
         for (download, rank) in zip([narrow, reader], ranks) {
             #expect(script.machines[NodeID(1)]?.backupRanks.min() == rank)
@@ -100,7 +100,7 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
         #expect(result == original.filter { $0.key.bytes.starts(with: prefix.utf8) })
     }
 
-    @Test func `a transaction that is in flight at the cut is included entirely`() {
+    @Test func `a transaction in flight at the snapshot point is included entirely`() {
         let id = script.ask(.transact(if: [], [(key(0), "new"), (key(59), "new")]), at: NodeID(1))
         let download = Download(script)
         #expect(download.step() == .waiting)
@@ -121,7 +121,7 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
         #expect(download.finish() == original)
     }
 
-    @Test func `expiry is evaluated at the cut`() {
+    @Test func `expiry is evaluated at the snapshot point`() {
         for number in 57...59 {
             let expiry = script.wall + (number == 57 ? 1 : 10)
             script.ask(.put(key(number), value: Array("old \(number)".utf8), expiresAt: expiry, .none))
@@ -200,7 +200,8 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
         #expect(script.machines[NodeID(1)]?.activeBackups == 0)
     }
 
-    @Test(arguments: [false, true]) func `a hidden record fails the scan`(isOverwritten: Bool) {
+    @Test(arguments: [false, true]) func `a record that the backend silently drops fails the scan`(isOverwritten: Bool)
+    {
         let download = Download(script)
         download.step()
         _ = script.stores[NodeID(1)]?.falsify(key(50), as: nil)
@@ -216,7 +217,7 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
         #expect(result == original)
     }
 
-    @Test func `a version floor fails no write and survives the leader`() throws {
+    @Test func `raising the version floor fails no write, and the floor survives a failover`() throws {
         let floor: UInt64 = 1 << 45
         script.crash(NodeID(3))
         let id = script.ask(.put(x, "in flight"), at: NodeID(1))

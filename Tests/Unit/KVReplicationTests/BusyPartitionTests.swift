@@ -27,13 +27,13 @@ import Testing
             transaction([.put(x, "1"), .put(y, "1")]),
         ] as [Operation],
         [[.put(x, "1"), .put(y, "1")], [transaction([.put(x, "1")]), transaction([.put(y, "1")])]] as [[Operation]])
-    func `an operation on hot keys takes its turn`(operation: Operation, load: [Operation]) throws {
+    func `an operation on hot keys is not starved`(operation: Operation, load: [Operation]) throws {
         let script = Script.verifying()
         pump(script, load, rounds: 5)
         let id = script.ask(operation, at: NodeID(1))
         pump(script, load, rounds: 15)
         let outcome = try #require(script.responses[id])
-        #expect(!outcome.isRefused && !outcome.isUnknown && outcome != .absent)
+        #expect(!outcome.isRejected && !outcome.isUnknown && outcome != .absent)
         script.settle()
         #expect(script.responses.count == Int(script.nextOperation))
     }
@@ -55,7 +55,7 @@ import Testing
         for node in [1, 2, 3] as [UInt32] { #expect(keys.count { script.record($0, on: node) != nil } == 0) }
     }
 
-    @Test func `a tombstone stays while the last committed register names it`() {
+    @Test func `a tombstone is kept while the last committed transaction record lists its key`() {
         let script = Script.verifying()
         script.ask(Self.transaction([.put(x, "1")]))
         script.ask(.delete(x, .none))

@@ -23,7 +23,7 @@ import Testing
         #expect(try #require(script.record(Self.key, on: 3)).version.ballot.counter > far)
     }
 
-    @Test func `one message cannot make a replica jump beyond it`() {
+    @Test func `one message cannot push a replica's ballot beyond the plausible range`() {
         let script = Script()
         script.elect()
         let state = script.machines[NodeID(3)]!.state

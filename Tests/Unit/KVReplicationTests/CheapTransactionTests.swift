@@ -37,7 +37,7 @@ import Testing
 
     private func loseMarkers() { script.loses = { if case .apply = $0.outgoing.message { true } else { false } } }
 
-    @Test func `a blind transaction takes one register and one marker`() throws {
+    @Test func `a blind transaction needs one transaction record and one apply message`() throws {
         script.ask(.put(x, "old"))
         let messages = received { #expect(script.ask(.transact(if: [], [(x, "1"), (y, "2")]))?.holds == true) }
         let register = try #require(script.stores[NodeID(2)]?.register.value)
@@ -51,7 +51,7 @@ import Testing
     }
 
     @Test(arguments: [.get(x), .delete(x, .none), .increment(x, by: 1)] as [Operation])
-    func `only overwritten keys go unverified`(operation: Operation) {
+    func `verification is skipped only for keys that are just overwritten`(operation: Operation) {
         let transaction = Transaction(tests: [], then: [operation, .put(y, "1")], otherwise: [.put(x, "2")])
         #expect(claims(in: received { script.ask(.transaction(transaction)) }) == [[x]])
     }
@@ -68,14 +68,14 @@ import Testing
         #expect(script.read(x, y) == ["1", "2"])
     }
 
-    @Test func `many keys are claimed in several rounds`() {
+    @Test func `many keys are verified in several rounds`() {
         let keys = (10..<20).map { Key(unchecked: Array("k\($0)".utf8)) }
         for key in keys { script.ask(.put(key, key.description)) }
         let messages = received { #expect(script.ask(.read(keys))?.texts == keys.map(\.description)) }
         #expect(claims(in: messages) == [keys[..<4], keys[4..<8], keys[8...]].map(Array.init))
     }
 
-    @Test func `a member without the register does not vote, and gets the writes later`() {
+    @Test func `a member without the transaction record does not vote, and gets the writes later`() {
         script.ask(.transact(if: [], [(y, "earlier")]))
         var votes = 0
         script.loses = { parcel in
@@ -88,7 +88,7 @@ import Testing
         #expect(script.text(x, on: 3) == "1")
     }
 
-    @Test func `a marker releases no write of a later transaction`() {
+    @Test func `an apply message does not apply the writes of a later transaction`() {
         var markers: [Script.Parcel] = []
         script.loses = { parcel in
             guard case .apply = parcel.outgoing.message else { return false }
@@ -115,7 +115,7 @@ import Testing
         #expect(script.held[NodeID(2)]?.count == 1)
     }
 
-    @Test func `a read does not wait for the writes of a chosen transaction, which survive the leader`() {
+    @Test func `a read does not wait for a committed transaction's writes, which survive a failover`() {
         loseMarkers()
         #expect(script.ask(.transact(if: [], [(x, "1"), (y, "2")]))?.holds == true)
         #expect(script.ask(.get(x))?.text == "1" && script.read(x, y) == ["1", "2"])
@@ -137,7 +137,7 @@ import Testing
         #expect(messages.contains { if case .apply(_, mayWait: false) = $0 { true } else { false } })
     }
 
-    @Test func `a register has the writes of a range only if it has each of them`() {
+    @Test func `a transaction record returns a range of writes only if it contains all of them`() {
         let ballot = Ballot(counter: 2, node: NodeID(1))
         let entries = [[], [1, 2], [3], [6, 7]].map { (sequences: [UInt64]) in
             let records = sequences.map { Record(key: x, version: Version(ballot: ballot, sequence: $0), value: []) }

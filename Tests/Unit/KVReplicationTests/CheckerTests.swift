@@ -24,7 +24,7 @@ import Testing
 
     private func verdict(_ calls: [Call]) -> LinearizabilityChecker.Verdict { LinearizabilityChecker(calls).check() }
 
-    @Test func aPlainHistoryIsFine() {
+    @Test func aValidHistoryIsAccepted() {
         #expect(
             verdict([
                 call(1, .put(x, "1"), 0, 10, written(1)), call(2, .get(x), 11, 12, value("1", 1)),
@@ -33,7 +33,7 @@ import Testing
             ]) == .linearizable)
     }
 
-    @Test func aStaleReadIsFound() {
+    @Test func aStaleReadIsDetected() {
         #expect(
             verdict([
                 call(1, .put(x, "1"), 0, 10, written(1)), call(2, .put(x, "2"), 11, 20, written(2)),
@@ -41,18 +41,18 @@ import Testing
             ]) == .violated)
     }
 
-    @Test func aLostWriteIsFound() {
+    @Test func aLostWriteIsDetected() {
         #expect(verdict([call(1, .put(x, "1"), 0, 10, written(1)), call(2, .get(x), 11, 12, .absent)]) == .violated)
     }
 
-    @Test func aRefusedWriteThatShowsIsFound() {
+    @Test func aRejectedWriteThatBecomesVisibleIsDetected() {
         #expect(
             verdict([
-                call(1, .put(x, "1"), 0, 10, .refused(.timeout)), call(2, .get(x), 11, 12, value("1", 1)),
+                call(1, .put(x, "1"), 0, 10, .rejected(.timeout)), call(2, .get(x), 11, 12, value("1", 1)),
             ]) == .violated)
     }
 
-    @Test func anUnknownWriteMayShowLateOrNever() {
+    @Test func aWriteWithAnUnknownOutcomeMayBecomeVisibleLateOrNever() {
         let unknown = call(1, .put(x, "1"), 0, 5, .unknown(acked: 1, required: 2))
         #expect(verdict([unknown, call(2, .get(x), 11, 12, .absent)]) == .linearizable)
         let late = [call(2, .get(x), 11, 12, .absent), call(3, .get(x), 13, 14, value("1", 1))]
@@ -60,7 +60,7 @@ import Testing
         #expect(verdict([unknown] + late + [call(4, .get(x), 15, 16, .absent)]) == .violated)
     }
 
-    @Test func twoWinnersOfOneComparisonAreFound() {
+    @Test func twoWinnersOfOneCompareAndSwapAreDetected() {
         let base = call(1, .put(x, "1"), 0, 10, written(1))
         #expect(
             verdict([
@@ -70,7 +70,7 @@ import Testing
         #expect(verdict([base, call(2, .put(x, "2", .absent), 11, 20, written(2))]) == .violated)
     }
 
-    @Test func aLostIncrementIsFound() {
+    @Test func aLostIncrementIsDetected() {
         #expect(
             verdict([
                 call(1, .increment(x, by: 1), 0, 10, written(1, 1)),
@@ -78,14 +78,14 @@ import Testing
             ]) == .violated)
     }
 
-    @Test func aVersionThatGoesBackIsFound() {
+    @Test func aDecreasingVersionIsDetected() {
         #expect(
             verdict([
                 call(1, .put(x, "1"), 0, 10, written(5)), call(2, .put(x, "2"), 11, 20, written(4)),
             ]) == .violated)
     }
 
-    @Test func aComparisonThatFailsWithoutReasonIsFound() {
+    @Test func aSpuriousCompareAndSwapFailureIsDetected() {
         #expect(
             verdict([
                 call(1, .put(x, "1"), 0, 10, written(1)),
@@ -93,7 +93,7 @@ import Testing
             ]) == .violated)
     }
 
-    @Test func aTransactionWithoutAResponseMayEndWhatIsOver() {
+    @Test func aTransactionWithoutAResponseMayDeleteAnExpiredValue() {
         let put = call(1, .put(x, value: [49], expiresAt: 100, .none), 0, 10, written(1))
         let later = call(3, .get(x), 21, 30, .absent)
         #expect(HistoryCheck([put, later]).violations.count == 1, "its time is not over there")
@@ -102,7 +102,7 @@ import Testing
         #expect(HistoryCheck([put, look, later]).violations.isEmpty)
     }
 
-    @Test func anExpiredValueStaysGone() {
+    @Test func anExpiredValueMustNotReappear() {
         let put = call(1, .put(x, value: [49], expiresAt: 100, .none), 0, 10, written(1))
         var gone = call(2, .get(x), 11, 12, .absent)
         #expect(verdict([put, gone]) == .violated)

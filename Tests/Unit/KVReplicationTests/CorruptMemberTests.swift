@@ -5,7 +5,7 @@ import Testing
 
 /// A member counts only for the records that it can read.
 @Suite struct CorruptMemberTests {
-    @Test func aMadeUpVersionIsNotTakenForANewerRecord() {
+    @Test func aBogusVersionIsNotMistakenForANewerRecord() {
         let script = Script()
         script.elect()
         script.ask(.put(x, "old"))
@@ -47,7 +47,7 @@ import Testing
 
     /// This holds however few changes are remembered for walks.
     @Test(arguments: [512, 0])
-    func aMemberThatRemembersANewerVersionStoresNoOlderOneInPlaceOfACorruptRecord(recentChanges: Int) {
+    func aCorruptRecordIsNotReplacedByAVersionThatTheMemberKnowsIsOlder(recentChanges: Int) {
         var settings = MachineSettings()
         settings.recentChanges = recentChanges
         let script = Script(settings: settings)
@@ -73,7 +73,7 @@ import Testing
         #expect(script.record(x, on: 2) == nil)
     }
 
-    @Test func aDiskThatIsFullKeepsALoneNodeFromWritingButNotFromReading() {
+    @Test func aSingleNodeWithAFullDiskStillServesReads() {
         let script = Script(nodes: 1, members: [1])
         script.elect()
         #expect(script.ask(.put(x, "a"))?.version != nil)

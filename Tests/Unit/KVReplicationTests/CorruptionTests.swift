@@ -44,13 +44,13 @@ extension Script {
             .get(x), .increment(x, by: 1), .put(x, "7", .absent), .delete(x, .present),
             .transaction(Transaction(tests: [], then: [.increment(x, by: 1), .get(y)], otherwise: [])),
         ] as [Operation], [true, false])
-    func `a leader decides nothing on a hidden or reverted record`(operation: Operation, hides: Bool) {
+    func `a leader does not act on a record that its backend dropped or reverted`(operation: Operation, hides: Bool) {
         let script = Script.verifying()
         script.ask(.put(x, "1"))
         let old = script.record(x, on: 1)
         script.ask(.put(x, "1000"))
         script.stores[NodeID(1)]?.falsify(x, as: hides ? nil : old)
-        #expect(script.ask(operation) == .refused(.electing))
+        #expect(script.ask(operation) == .rejected(.electing))
         script.run(milliseconds: 5_000)
         #expect([1, 2, 3].filter(script.isQuarantined) == [1])
         #expect(script.leader == NodeID(2))
@@ -75,7 +75,7 @@ extension Script {
         }
     }
 
-    @Test func `a lagging replica does not confirm that a hidden key is absent`() {
+    @Test func `a lagging replica does not confirm that a silently dropped key is absent`() {
         let script = Script.verifying()
         script.isolate(3)
         script.ask(.put(x, "kept"))
@@ -84,7 +84,7 @@ extension Script {
         let read = script.ask(.get(x), at: NodeID(1))
         script.settle()
         script.run(milliseconds: 40)
-        #expect(script.responses[read] == .refused(.electing))
+        #expect(script.responses[read] == .rejected(.electing))
     }
 
     @Test(arguments: [.get(x), .put(x, "2", .absent)] as [Operation])
@@ -96,16 +96,16 @@ extension Script {
         #expect(script.ask(operation) == nil)
     }
 
-    @Test func `a confirmed version is void after the next write`() {
+    @Test func `a confirmed version is invalidated by the next write`() {
         let script = Script.verifying()
         script.ask(.put(x, "1"))
         let old = script.record(x, on: 1)
         #expect(script.ask(.increment(x, by: 1))?.number == 2)
         script.stores[NodeID(1)]?.falsify(x, as: old)
-        #expect(script.ask(.increment(x, by: 1)) == .refused(.electing))
+        #expect(script.ask(.increment(x, by: 1)) == .rejected(.electing))
     }
 
-    @Test func `a reverted record does not expire its successor`() {
+    @Test func `a reverted record's expiry does not delete the newer value`() {
         let script = Script.verifying()
         script.ask(.put(x, value: [1], expiresAt: script.wall + 1, .none))
         let old = script.record(x, on: 1)
@@ -177,7 +177,7 @@ extension Script {
         #expect(script.ask(.get(x)) == .absent)
     }
 
-    @Test func `a tombstone over a hidden record is not purged`() {
+    @Test func `a tombstone over a silently dropped record is not purged`() {
         let script = Script.verifying()
         script.ask(.put(x, "deleted"))
         script.stores[NodeID(2)]?.falsify(x, as: nil)
@@ -188,7 +188,7 @@ extension Script {
     }
 
     @Test(arguments: [nil, 0, 100, 199] as [Int?])
-    func `an integrity check during writes finds exactly what is wrong`(hidden: Int?) {
+    func `an integrity check during writes detects corruption without false positives`(hidden: Int?) {
         let script = Script.verifying()
         for key in keys { script.ask(.put(key, "v")) }
         if let hidden { script.stores[NodeID(2)]?.falsify(keys[hidden], as: nil) }
@@ -213,12 +213,12 @@ extension Script {
         script.run(milliseconds: 1_000)
         for (key, read) in zip(keys, reads) {
             if PartitionDigest.bucket(of: key) == PartitionDigest.bucket(of: keys[7]) {
-                #expect(script.responses[read] == .refused(.failed))
+                #expect(script.responses[read] == .rejected(.failed))
             } else {
                 #expect(script.responses[read]?.text == "v")
             }
         }
-        #expect(script.ask(.barrier) == .refused(.failed))
+        #expect(script.ask(.barrier) == .rejected(.failed))
         script.ask(.put(keys[7], "again"))
         #expect(script.ask(.get(keys[7]))?.text == "again")
     }

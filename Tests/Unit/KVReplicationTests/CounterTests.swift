@@ -10,7 +10,7 @@ struct CounterTests {
         "9223372036854775807", "9223372036854775808", "-9223372036854775808", "-9223372036854775809",
         "92233720368547758070", String(repeating: "0", count: 5_000) + "12", "00-1",
     ])
-    func aCounterIsWhatTheStandardLibraryParses(text: String) {
+    func countersAreParsedAsByTheStandardLibrary(text: String) {
         #expect(Int64(counter: Array(text.utf8)) == Int64(text))
     }
 }

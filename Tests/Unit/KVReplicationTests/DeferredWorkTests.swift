@@ -5,7 +5,7 @@ import Testing
 @testable import KVReplication
 
 @Suite struct DeferredWorkTests {
-    @Test(arguments: [1, 3] as [UInt32]) func aPurgeWaitsUntilEveryMemberHasTime(busy: UInt32) {
+    @Test(arguments: [1, 3] as [UInt32]) func aPurgeWaitsUntilEveryMemberHasTimeForBackgroundWork(busy: UInt32) {
         let script = Script()
         script.elect()
         script.ask(.put(x, "a"))
@@ -18,7 +18,7 @@ import Testing
         for node in [1, 2, 3] as [UInt32] { #expect(script.record(x, on: node) == nil) }
     }
 
-    @Test func theRepairOfAMissedPurgeContinuesWhenTheLeaderHasTime() {
+    @Test func theRepairOfAMissedPurgeResumesWhenTheLeaderHasTimeForBackgroundWork() {
         let script = Script()
         script.elect()
         script.ask(.put(x, "a"))

@@ -18,7 +18,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `a leader that finds its record corrupt gets it from the others at once`(wholly: Bool) throws {
+    func `a leader that finds its record corrupt fetches it from its peers immediately`(wholly: Bool) throws {
         let script = script()
         let version = try #require(script.record(x, on: 1)?.version)
         script.stores[NodeID(1)]?.corruption(x, wholly: wholly)
@@ -34,7 +34,7 @@ import Testing
     }
 
     @Test(arguments: [1, 2] as [UInt32])
-    func `what is whole is left alone`(node: UInt32) {
+    func `a corruption report for an intact or absent record is ignored`(node: UInt32) {
         let script = script()
         script.step(NodeID(node), .corruptRecord(x))
         script.step(NodeID(node), .corruptRecord(Key(unchecked: Array("nothing".utf8))))
@@ -53,7 +53,7 @@ import Testing
         #expect(script.stores[NodeID(1)]?.digest == script.stores[NodeID(2)]?.digest)
     }
 
-    @Test func `a leader whose others are away waits for them, and serves what is whole meanwhile`() {
+    @Test func `a leader with a corrupt record serves intact records while it waits for its peers`() {
         let script = script()
         script.stores[NodeID(1)]?.corruption(x, wholly: false)
         script.loses = { $0.outgoing.message.isAboutRecords }
@@ -70,7 +70,7 @@ import Testing
         #expect(script.responses[waiting]?.text == "kept")
     }
 
-    @Test func `the same corruption reported again asks nothing twice`() {
+    @Test func `a repeated corruption report sends no duplicate queries`() {
         let script = script()
         script.stores[NodeID(1)]?.corruption(x, wholly: false)
         script.step(NodeID(1), .corruptRecord(x))
@@ -80,7 +80,7 @@ import Testing
         #expect(script.bag.count == asked)
     }
 
-    @Test func `a record that a write has replaced since is not asked for`() {
+    @Test func `a corrupt record that has since been overwritten is not requested from peers`() {
         let script = script()
         script.stores[NodeID(1)]?.corruption(x, wholly: false)
         _ = script.ask(.put(x, "newer"), at: NodeID(1))
@@ -91,7 +91,7 @@ import Testing
         #expect(script.ask(.get(x))?.text == "newer")
     }
 
-    @Test func `alone there is nobody to ask, and the record stays unknown`() {
+    @Test func `a single member sends no queries for a corrupt record`() {
         let script = script(members: [1])
         script.stores[NodeID(1)]?.corruption(x, wholly: false)
         script.step(NodeID(1), .corruptRecord(x))

@@ -12,7 +12,7 @@ import Testing
     private let z = Key(unchecked: Array("z".utf8))
 
     /// The new transaction's record would hide the transaction record that the leader has found.
-    @Test func `no other transaction begins before the leader has decided`() {
+    @Test func `no transaction starts before a new leader has resolved the inherited transactions`() {
         let script = Script()
         script.elect()
         script.loses = { $0.proposes() }
@@ -30,7 +30,7 @@ import Testing
     }
 
     /// The new leader holds the same records as the other members, and those are half of an acknowledged transaction.
-    @Test func `nothing is listed before the register is settled`() {
+    @Test func `listings are rejected until the inherited transaction record is resolved`() {
         let script = Script()
         script.elect()
         for key in [x, y] { script.ask(.put(key, "1")) }
@@ -39,7 +39,7 @@ import Testing
         script.loses = { $0.asks(about: x, y) }
         script.replaceLeader(1, by: 2)
         #expect(script.record(x, on: 2)?.value != script.record(y, on: 2)?.value)
-        #expect(script.ask(.barrier) == .refused(.electing))
+        #expect(script.ask(.barrier) == .rejected(.electing))
         script.loses = { _ in false }
         script.run(milliseconds: 500)
         #expect(script.ask(.barrier) == .passed)
@@ -47,7 +47,7 @@ import Testing
         #expect(script.record(y, on: 2)?.value == Array("2".utf8))
     }
 
-    @Test func `what was never chosen is not carried out after a later leader's write`() {
+    @Test func `an uncommitted transaction is not applied after a later leader's write`() {
         let script = Script()
         script.elect()
         script.loses = { $0.register != nil }
@@ -67,7 +67,7 @@ import Testing
     /// record that lists both. The first is omitted, because a later leader wrote `y`. A comparison must expect the
     /// tombstone itself, not just absence, because any older value would otherwise pass for it.
     @Test(arguments: ["2", nil])
-    func `what builds on a transaction that is left out is left out, too`(value: String?) throws {
+    func `a transaction that depends on a discarded transaction is also discarded`(value: String?) throws {
         let script = Script()
         script.elect()
         script.ask(.transact(if: Self.absent, [(x, "1"), (y, "1")]))
@@ -91,7 +91,7 @@ import Testing
 
     /// The second transaction's comparison holds only if the first takes effect, although no member has stored any of
     /// the first one's writes.
-    @Test func `a transaction is compared with what those before it write`() {
+    @Test func `a transaction's comparisons see the writes of earlier transactions`() {
         let script = Script()
         script.elect()
         for key in [x, y] { script.ask(.put(key, "1")) }
@@ -104,7 +104,7 @@ import Testing
     }
 
     /// The write may be lost, and responses that were sent since would then lack it.
-    @Test func `a transaction does not build on a plain write in flight`() {
+    @Test func `a transaction does not depend on a plain write that is still in flight`() {
         let script = Script()
         script.elect()
         script.loses = { $0.proposes(x) }
@@ -119,7 +119,7 @@ import Testing
     /// A new leader would conclude that the transaction's comparisons held and that it was never applied. The model
     /// purges while one of its writes is in flight. The machine does not do that even without a transaction, so here
     /// all writes are chosen, and the transaction record still lists them.
-    @Test func `tombstones stay while a register lists a transaction`() {
+    @Test func `tombstones are kept while the transaction record lists a transaction`() {
         let script = Script()
         script.elect()
         #expect(script.ask(.transact(if: Self.absent, Self.two))?.holds == true)
@@ -136,7 +136,7 @@ import Testing
 
     /// One of the new members has missed that the transaction record is now empty. If the old members were released
     /// before the remaining members knew that, the transaction would be repeated.
-    @Test func `a move does not end before the new members have the register`() throws {
+    @Test func `a move does not finish before the new members have the transaction record`() throws {
         let script = Script(nodes: 5)
         script.elect()
         script.ask(.transact(if: Self.absent, Self.two))
@@ -167,7 +167,7 @@ import Testing
     /// If the transaction record were restamped like an ordinary record during a move, it would hide the writes that
     /// followed its transaction. The machine has no key for it, so this checks only that an undecided leader leaves it
     /// unchanged.
-    @Test func `a leader that has not decided leaves the register as it found it`() throws {
+    @Test func `a leader leaves an inherited transaction record unchanged until it is resolved`() throws {
         let script = Script(nodes: 4)
         script.elect()
         let joint = try #require(

@@ -5,7 +5,7 @@ import Testing
 
 /// A member that cannot store anything does not block the other members.
 @Suite struct FullDiskTests {
-    @Test func aLeaderWhoseDiskIsFullHandsOverAndTakesTheLeadBackLater() {
+    @Test func aLeaderWithAFullDiskTransfersLeadershipAndRegainsItLater() {
         let script = Script()
         script.elect()
         #expect(script.ask(.put(x, "a"))?.version != nil)
@@ -24,7 +24,7 @@ import Testing
         #expect(script.ask(.get(x))?.text == "b")
     }
 
-    @Test func aLeaderWhoseDiskIsFullKeepsTheLeadThatNobodyElseCanTake() {
+    @Test func aPartitionKeepsALeaderIfTheHandoverFromAFullDiskFails() {
         let script = Script()
         script.elect()
         #expect(script.ask(.put(x, "a"))?.version != nil)
@@ -38,7 +38,7 @@ import Testing
 
     /// The other members are not a quorum without the leader, whose disk is full. If it gave up leadership, no member
     /// could take over.
-    @Test(arguments: [true, false]) func aLeaderWhoseDiskIsFullKeepsReadsGoingWhileAnotherMemberIsAway(isNoticed: Bool)
+    @Test(arguments: [true, false]) func aLeaderWithAFullDiskKeepsServingReadsWhileAnotherMemberIsDown(isNoticed: Bool)
     {
         let script = Script()
         script.elect()
@@ -60,7 +60,7 @@ import Testing
     }
 
     /// The queue for a disk must not grow while the disk is stuck.
-    @Test func aLeaderWhoseDiskIsStuckAsksItselfForAPageOnce() {
+    @Test func aLeaderWithAStuckDiskQueuesOnlyOnePageRequestToItself() {
         var settings = MachineSettings()
         settings.recentChanges = 0
         let script = Script(settings: settings)
@@ -87,7 +87,7 @@ import Testing
         #expect(script.machines[NodeID(1)]?.isSynced == true)
     }
 
-    @Test func anOfferOfTheLeadThatComesLateIsIgnored() {
+    @Test func aLateLeadershipOfferIsIgnored() {
         let script = Script()
         script.elect()
         var offer: Script.Parcel?
@@ -108,7 +108,7 @@ import Testing
         #expect(offer != nil && script.machines[NodeID(1)]?.leadingBallot == ballot)
     }
 
-    @Test func aFullDiskElsewhereDoesNotKeepTheOthersFromElecting() {
+    @Test func aFollowerWithAFullDiskDoesNotPreventAnElection() {
         let script = Script()
         script.elect()
         #expect(script.ask(.put(x, "a"))?.version != nil)

@@ -15,18 +15,18 @@ import Testing
     }
 
     @Test(arguments: [([1], true), ([2, 3], true), ([2], false)] as [([UInt32], Bool)])
-    func `values that waited while the disks filled are rejected`(full: [UInt32], isRejected: Bool) {
+    func `writes that were queued while the disks filled up are rejected`(full: [UInt32], isRejected: Bool) {
         let put = script.ask(.put(x, "1"), at: NodeID(1))
         let waiting = [Operation.transact(if: [], [(x, "2")]), .put(x, "3")].map { script.ask($0, at: NodeID(1)) }
         fill(full)
         script.settle()
         #expect(script.responses[put]?.version != nil)
-        for id in waiting { #expect((script.responses[id] == .refused(.full)) == isRejected) }
+        for id in waiting { #expect((script.responses[id] == .rejected(.full)) == isRejected) }
         #expect(script.read(x) == [isRejected ? "1" : "3"])
         #expect(script.ask(.transact(if: [], [(x, nil)]))?.holds == true)
     }
 
-    @Test func `members that are all full do not wait for each other in an election`() {
+    @Test func `members whose disks are all full do not wait for each other in an election`() {
         fill([1, 2, 3])
         for node in script.nodes { script.step(node, .disk(isFull: true)) }
         script.crash(NodeID(1))
@@ -35,7 +35,9 @@ import Testing
     }
 
     @Test(arguments: [([1, 2], 3), ([1, 3], 2), ([1, 2, 3], 1)] as [([UInt32], UInt32)])
-    func `a full leader hands over only to a member with space`(full: [UInt32], leader: UInt32) {
+    func `a leader with a full disk transfers leadership only to a member with free space`(
+        full: [UInt32], leader: UInt32
+    ) {
         var offers: Set<NodeID> = []
         script.loses = { parcel in
             if case .handOver = parcel.outgoing.message { offers.insert(parcel.outgoing.to) }
@@ -84,7 +86,7 @@ import Testing
         #expect(script.read(x) == ["1"] && script.record(x, on: 3)?.version == script.record(x, on: 2)?.version)
     }
 
-    @Test func `it resigns instead if the others can lead`() {
+    @Test func `a new leader without journal space resigns if another member can take over`() {
         script.ask(.transact(if: [], [(x, "1")]))
         fill([2])
         script.stores[NodeID(2)]?.hasJournalSpace = false
@@ -93,7 +95,7 @@ import Testing
         script.step(NodeID(1), .resign)
         script.step(NodeID(2), .message(from: NodeID(1), script.machines[NodeID(1)]!.replica.header, .handOver))
         script.run(milliseconds: 3_000)
-        #expect(script.machines[NodeID(2)]?.lastEnd != nil, "it has led")
+        #expect(script.machines[NodeID(2)]?.lastEndedLeadership != nil, "it has led")
         #expect(stored != nil && script.leader != nil && script.leader != NodeID(2) && script.read(x) == ["1"])
     }
 }

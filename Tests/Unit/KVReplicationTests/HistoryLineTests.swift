@@ -30,7 +30,7 @@ import Testing
         #expect(verdict.keys == 2 && verdict.searched == 2)
     }
 
-    @Test func aLostWriteIsFoundByBothCheckers() throws {
+    @Test func aLostWriteIsDetectedByBothCheckers() throws {
         let verdict = try verdict(
             """
             {"client":1,"key":"a","op":"put","start":1,"end":5,"outcome":"ok","value":"v1","version":"2.1.1","expected":null}
@@ -45,7 +45,7 @@ import Testing
         #"{"client":1,"key":"a","op":"put","start":1,"end":null,"outcome":"ok","value":"v","version":"2.1.1"}"#,
         #"{"client":1,"key":"a","op":"get","start":1,"end":2,"outcome":"ok","value":null,"version":"2.1.1"}"#,
         #"{"client":1,"key":"a","op":"cas","start":1,"end":2,"outcome":"ok","value":"v","version":"2.1.1"}"#,
-    ]) func aLineWithoutMeaningIsRefused(line: String) {
+    ]) func anInvalidLineIsRejected(line: String) {
         #expect(throws: HistoryLineError.self) { try verdict(line) }
     }
 }

@@ -4,7 +4,7 @@ import Testing
 @testable import KVReplication
 
 @Suite struct InvariantTests {
-    @Test func theMachineReportsPartsThatDisagree() throws {
+    @Test func theInvariantCheckReportsInconsistentLeaderState() throws {
         let script = Script()
         script.elect()
         _ = script.ask(.transaction(Transaction(tests: [], then: [.put(x, "1")], otherwise: [])), at: NodeID(1))
@@ -12,7 +12,7 @@ import Testing
         #expect(machine.checkInvariants() == [])
         machine.leadership?.proposals.release(1, now: 0)
         machine.leadership?.transactions.lock([y])
-        machine.leadership?.reservation.reserve([y], for: 9)
+        machine.leadership?.keyReservation.reserve([y], for: 9)
         #expect(
             machine.checkInvariants() == [
                 "a write was released before its transaction was chosen",

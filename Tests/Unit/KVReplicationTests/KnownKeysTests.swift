@@ -4,11 +4,11 @@ import Testing
 @testable import KVReplication
 
 @Suite struct KnownKeysTests {
-    @Test(arguments: [false, true]) func aCorruptKeyIsUnknownUntilItIsLearnedAgain(completes: Bool) {
+    @Test(arguments: [false, true]) func aCorruptKeyIsUnknownUntilItIsResynced(completes: Bool) {
         var keys = KnownKeys()
         keys.insert(x)
         keys.markCorrupt(x)
-        if completes { keys.complete() }
+        if completes { keys.markComplete() }
         #expect(keys.contains(x) == false)
         #expect(keys.contains(y) == completes)
         #expect(keys.corruptCount == 1)

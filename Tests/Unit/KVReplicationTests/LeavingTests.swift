@@ -9,7 +9,7 @@ import Testing
         for node in script.nodes { script.step(node, .leaving(numbers.map { NodeID($0) })) }
     }
 
-    @Test func aLeaderThatStopsHandsOverOnceNothingIsInFlight() {
+    @Test func aStoppingLeaderTransfersLeadershipOnceNothingIsInFlight() {
         let script = Script()
         script.elect()
         script.loses = { if case .accept = $0.outgoing.message { true } else { false } }
@@ -27,7 +27,7 @@ import Testing
         #expect(script.leader != NodeID(1), "it asks for the lead while it stops")
     }
 
-    @Test func nobodyWhoStopsTooIsGivenTheLead() throws {
+    @Test func leadershipIsNotTransferredToAMemberThatIsAlsoStopping() throws {
         let script = Script(
             nodes: 5, members: [1, 2, 3, 4, 5], policy: try ReplicationPolicy(replicas: 5, write: 3, read: 3))
         script.elect()
@@ -36,7 +36,7 @@ import Testing
         #expect(script.leader == NodeID(3))
     }
 
-    @Test func aLeaderKeepsWhatTheOthersCouldNotLeadWithoutIt() {
+    @Test func aStoppingLeaderKeepsLeadershipIfItsPeersLackAQuorum() {
         let script = Script()
         script.elect()
         script.crash(NodeID(2))
@@ -55,7 +55,7 @@ import Testing
     }
 
     /// This is how leadership is transferred away from a node of an older release before it is stopped.
-    @Test func theFirstMemberOfTheListIsGivenTheLead() throws {
+    @Test func leadershipIsTransferredToTheFirstMemberInTheList() throws {
         let script = Script()
         script.elect()
         #expect(script.ask(.put(x, "a"))?.version != nil)

@@ -33,7 +33,7 @@ import Testing
         }
     }
 
-    @Test func aWatchContinuesAcrossSeveralTransfers() throws {
+    @Test func aWatchContinuesAcrossSeveralLeadershipTransfers() throws {
         let position = try begin()
         for node in [2, 3, 1] as [UInt32] {
             script.handOver(to: node)
@@ -43,7 +43,7 @@ import Testing
         #expect(values(at: 1, after: Version(ballot: position.ballot, sequence: 99)) == ["reset"])
     }
 
-    @Test func aLogIsRejectedIfAnotherLeaderCameBetween() throws {
+    @Test func aWatchLogIsRejectedIfThereWasAnInterveningLeader() throws {
         let position = try begin()
         script.isolate(1)
         script.handOver(to: 2)
@@ -56,7 +56,7 @@ import Testing
         #expect(values(at: 3, after: position) == ["reset"])
     }
 
-    @Test(arguments: [false, true]) func aLeaderKnowsWhetherAnotherCameBetween(isDirect: Bool) throws {
+    @Test(arguments: [false, true]) func aLeaderDetectsWhetherThereWasAnInterveningLeader(isDirect: Bool) throws {
         _ = try begin()
         if !isDirect {
             script.isolate(1)
@@ -68,13 +68,13 @@ import Testing
         script.step(NodeID(3), .peerLost(NodeID(2)))
         script.run(milliseconds: 300)
         let (end, leader) = (
-            try #require(script.machines[NodeID(1)]?.lastEnd), try #require(script.machines[NodeID(3)])
+            try #require(script.machines[NodeID(1)]?.lastEndedLeadership), try #require(script.machines[NodeID(3)])
         )
         #expect(leader.directlyFollows(end, since: 0) == isDirect)
         #expect(leader.directlyFollows(end, since: script.now) == false)
     }
 
-    @Test func aLogIsWithheldIfAProposalWasInFlight() throws {
+    @Test func aWatchLogIsNotTransferredIfAProposalWasInFlight() throws {
         let position = try begin()
         script.loses = { if case .accepted = $0.outgoing.message { true } else { false } }
         _ = script.ask(.put(x, "missing from the log"), at: NodeID(1))

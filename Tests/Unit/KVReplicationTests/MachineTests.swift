@@ -4,7 +4,7 @@ import KVSimulator
 import Testing
 
 @Suite struct MachineTests {
-    @Test func preferredMemberLeadsAndSynces() {
+    @Test func thePreferredMemberBecomesLeaderAndSyncs() {
         let script = Script()
         script.elect()
         #expect(script.machines[NodeID(1)]?.isSynced == true)
@@ -22,7 +22,7 @@ import Testing
         #expect(script.machines[NodeID(1)]?.leadingBallot == ballot)
     }
 
-    @Test func aWriteIsRespondedOnceAQuorumIsDurable() {
+    @Test func aWriteIsAcknowledgedOnceItIsDurableOnAQuorum() {
         let script = Script()
         script.elect()
         script.stuckDisks = [NodeID(1), NodeID(2)]
@@ -34,7 +34,7 @@ import Testing
         #expect(script.responses[id]?.version == Version(ballot: Ballot(counter: 2, node: NodeID(1)), sequence: 1))
     }
 
-    @Test func aMemberThatCanNotStoreIsNotFloodedAndCatchesUp() {
+    @Test func aMemberWithAStuckDiskIsNotFloodedAndCatchesUp() {
         let script = Script()
         script.elect()
         script.stuckDisks = [NodeID(3)]
@@ -58,7 +58,7 @@ import Testing
 
     /// A node may move its data aside only while no member lags, because records that only it and the leader hold would
     /// be left on one disk.
-    @Test func aMemberThatLacksWhatIsChosenLagsWithinASecond() {
+    @Test func aMemberMissingACommittedWriteIsReportedAsLaggingWithinASecond() {
         let script = Script()
         script.elect()
         script.stuckDisks = [NodeID(3)]
@@ -67,7 +67,7 @@ import Testing
         #expect(script.machines[NodeID(1)]?.lagging == [NodeID(3)])
     }
 
-    @Test func aLeaderWhoseOwnDiskHangsSaysSo() {
+    @Test func aLeaderWhoseDiskHangsReportsItselfAsLagging() {
         let script = Script()
         script.elect()
         script.stuckDisks = [NodeID(1)]
@@ -81,7 +81,7 @@ import Testing
         #expect(script.machines[NodeID(1)]?.lagging == [])
     }
 
-    @Test func aMemberAMomentBehindDoesNotLag() {
+    @Test func aMemberThatIsBrieflyBehindIsNotReportedAsLagging() {
         let script = Script()
         script.elect()
         // The node's disk stalls repeatedly, as under load; the leader continues.
@@ -98,7 +98,7 @@ import Testing
         #expect(script.record(x, on: 3)?.value == Array("19 9".utf8))
     }
 
-    @Test func aReadWaitsForConfirmationThatFollowsIt() {
+    @Test func aReadWaitsForALeadershipConfirmationAfterItsArrival() {
         let script = Script()
         script.elect()
         script.ask(.put(x, "a"))
@@ -111,7 +111,7 @@ import Testing
         #expect(script.responses[id]?.text == "a")
     }
 
-    @Test func aDeposedLeaderResponsesNoRead() {
+    @Test func aDeposedLeaderServesNoReads() {
         let script = Script()
         script.elect()
         script.ask(.put(x, "old"))
@@ -123,10 +123,10 @@ import Testing
         let write = script.ask(.put(x, "new"), at: successor ?? NodeID(2))
         script.settle()
         #expect(script.responses[write]?.version != nil)
-        #expect(script.responses[id] == nil || script.responses[id]?.isRefused == true)
+        #expect(script.responses[id] == nil || script.responses[id]?.isRejected == true)
     }
 
-    @Test func anUnchosenRecordIsWrittenAgainBeforeItIsShown() {
+    @Test func anUncommittedRecordIsReproposedBeforeItIsReturned() {
         let script = Script()
         script.elect()
         // Only node 2 gets the record, and its leader dies while the write's outcome is unknown.
@@ -143,7 +143,7 @@ import Testing
         #expect(script.record(x, on: 2)?.version.ballot == ballot)
     }
 
-    @Test func conditionsAreJudgedAgainstTheNewestProposal() {
+    @Test func conditionsAreEvaluatedAgainstTheNewestProposal() {
         let script = Script()
         script.elect()
         let first = script.ask(.put(x, "1", .absent))?.version
@@ -161,7 +161,7 @@ import Testing
         }
     }
 
-    @Test func whatWasNotProposedIsRefusedAndWhatWasIsUnknown() {
+    @Test func unproposedOperationsAreRejectedAndProposedOnesHaveAnUnknownOutcome() {
         let script = Script()
         script.elect()
         script.isolate(1)
@@ -170,11 +170,11 @@ import Testing
         script.step(NodeID(1), .cancel(id: write))
         script.step(NodeID(1), .cancel(id: read))
         #expect(script.responses[write]?.isUnknown == true)
-        #expect(script.responses[read] == .refused(.timeout))
-        #expect(script.responses[script.ask(.put(x, "b"), at: NodeID(3))] == .refused(.notLeader(leader: NodeID(1))))
+        #expect(script.responses[read] == .rejected(.timeout))
+        #expect(script.responses[script.ask(.put(x, "b"), at: NodeID(3))] == .rejected(.notLeader(leader: NodeID(1))))
     }
 
-    @Test func anExpiredValueHasATombstoneBeforeItIsCalledAbsent() {
+    @Test func anExpiredValueGetsATombstoneBeforeItIsReportedAbsent() {
         let script = Script()
         script.elect()
         script.ask(.put(x, value: [1], expiresAt: script.wall + 10, .none))
@@ -230,7 +230,7 @@ import Testing
 
     /// A listing shows the content of the leader's store when its barrier arrived. A leader that has yet to learn of
     /// newer records must therefore not let the barrier pass afterwards.
-    @Test func aBarrierIsRefusedUntilEveryKeyIsKnown() {
+    @Test func aBarrierIsRejectedUntilEveryKeyIsKnown() {
         let script = Script()
         script.elect()
         script.ask(.put(x, "old"))
@@ -249,7 +249,7 @@ import Testing
         script.run(milliseconds: 500)
         #expect(script.leader == NodeID(2))
         #expect(script.record(x, on: 2)?.value == Array("old".utf8))
-        #expect(script.ask(.barrier) == .refused(.electing))
+        #expect(script.ask(.barrier) == .rejected(.electing))
         script.loses = { _ in false }
         script.run(milliseconds: 2_000)
         #expect(script.ask(.barrier) == .passed)
@@ -276,7 +276,7 @@ import Testing
         #expect(script.leader != nil)
     }
 
-    @Test func resigningHandsTheLeadToAnotherAtOnce() {
+    @Test func resigningTransfersLeadershipImmediately() {
         let script = Script()
         script.elect()
         script.step(NodeID(1), .resign)
@@ -285,7 +285,7 @@ import Testing
         #expect(script.leader == NodeID(2))
     }
 
-    @Test func thePreferredMemberGetsTheLeadBackOnceInSync() {
+    @Test func thePreferredMemberRegainsLeadershipOnceInSync() {
         let script = Script()
         script.elect()
         script.crash(NodeID(1))

@@ -26,7 +26,7 @@ import Testing
 
     /// A record on which two of three members agree is chosen, and together they hold all chosen records. The new
     /// member is therefore filled without querying the other members.
-    @Test func aNewcomerIsFilledWithoutTheOthersBeingWalked() throws {
+    @Test func aNewMemberIsPopulatedWithoutScanningTheOtherMembers() throws {
         let script = Script(nodes: 4)
         script.elect()
         let keys = (0..<3_000).map { Key(unchecked: Array("key\(1_000_000 + $0)".utf8)) }
@@ -57,7 +57,7 @@ import Testing
         #expect(recentQuestions == 0, "nor has it changed anything")
     }
 
-    @Test func aMemberThatJoinsAgainForgetsWhatItHeld() {
+    @Test func aRejoiningMemberWipesItsOldData() {
         let script = Script(nodes: 4)
         script.elect()
         script.ask(.put(x, "old"))
@@ -75,7 +75,7 @@ import Testing
     }
 
     /// The other members, and the clients with them, would otherwise wait a fifth of a second for the previous leader.
-    @Test func aLeaderThatLeavesHandsOverAtOnce() throws {
+    @Test func aRemovedLeaderTransfersLeadershipImmediately() throws {
         let script = Script(nodes: 4)
         script.elect()
         let joint = try #require(
@@ -89,7 +89,7 @@ import Testing
         #expect(script.machines[NodeID(1)]?.isLeading == false)
     }
 
-    @Test func aLeaderWithNothingInFlightGivesUpTheLeadAtOnce() throws {
+    @Test func aLeaderWithNothingInFlightTransfersLeadershipImmediately() throws {
         let script = Script()
         script.elect()
         script.handOver(to: 2)
@@ -102,7 +102,7 @@ import Testing
         #expect(script.leader == NodeID(1))
     }
 
-    @Test func aLeaderLetsItsWritesEndBeforeItTakesANewMembership() {
+    @Test func aLeaderFinishesItsWritesBeforeAdoptingANewMembership() {
         let script = Script(nodes: 4)
         script.elect()
         let write = script.ask(.put(x, "a"), at: NodeID(1))
@@ -113,7 +113,7 @@ import Testing
         }
         script.configure(joint, on: [1])
         #expect(script.machines[NodeID(1)]?.state.membership.epoch == 1)
-        #expect(script.responses[script.ask(.put(x, "b"), at: NodeID(1))] == .refused(.electing))
+        #expect(script.responses[script.ask(.put(x, "b"), at: NodeID(1))] == .rejected(.electing))
         script.settle()
         #expect(script.responses[write]?.version != nil)
         #expect(script.machines[NodeID(1)]?.state.membership == joint)
@@ -121,7 +121,7 @@ import Testing
 
     /// If the other members no longer responded under the older membership, the write could not complete, and all other
     /// writes would wait for it.
-    @Test func aWriteEndsThoughTheOtherMembersHeardOfAMoveFirst() throws {
+    @Test func aWriteCompletesEvenIfFollowersReceiveTheNewMembershipFirst() throws {
         let script = Script(nodes: 4)
         script.elect()
         let first = try #require(script.machines[NodeID(1)]?.state.membership)
@@ -136,7 +136,7 @@ import Testing
         for node in [2, 3, 4] { #expect(script.machines[NodeID(UInt32(node))]?.state.membership == joint) }
     }
 
-    @Test func aLeaderThatDoesNotBringAMoveIsNotWaitedFor() throws {
+    @Test func followersAdoptANewMembershipIfTheLeaderDoesNotDeliverIt() throws {
         let script = Script(nodes: 4)
         script.elect()
         let first = try #require(script.machines[NodeID(1)]?.state.membership)
@@ -152,7 +152,7 @@ import Testing
     }
 
     /// The other members must not have to wait for a departed leader to deliver the membership that removes it.
-    @Test func aLeaderThatLeavesTellsTheOthers() throws {
+    @Test func aRemovedLeaderSendsTheNewMembershipToItsPeers() throws {
         let script = Script(nodes: 4)
         script.elect()
         script.ask(.put(x, "a"))
@@ -170,7 +170,7 @@ import Testing
         #expect(script.ask(.get(x))?.text == "a")
     }
 
-    @Test func aLeaderOfAnOlderMembershipIsNotObeyed() {
+    @Test func writesFromALeaderWithAnOlderMembershipAreNotAccepted() {
         let script = Script(nodes: 4)
         script.elect()
         let joint = script.machines[NodeID(1)]?.state.membership.moving(to: [1, 2, 4].map { NodeID($0) })
@@ -191,7 +191,7 @@ import Testing
         #expect(script.record(x, on: 2) == nil)
     }
 
-    @Test func aLaggingMemberIsRepairedByAWalk() {
+    @Test func aLaggingMemberIsRepairedByAFullKeyComparison() {
         let script = Script()
         script.elect()
         script.isolate(3)
@@ -208,7 +208,7 @@ import Testing
         #expect(script.leader.flatMap { script.machines[$0]?.lagging } == [])
     }
 
-    @Test func aTombstoneGoesOnceAllHoldItAndLateDuplicatesStayOut() {
+    @Test func aTombstoneIsPurgedOnceAllMembersHaveItAndLateDuplicatesAreIgnored() {
         let script = Script()
         script.elect()
         var late: Script.Parcel?
@@ -231,7 +231,7 @@ import Testing
         #expect(script.record(x, on: 3) == nil)
     }
 
-    @Test func aTombstoneStaysWhileAMemberIsAway() {
+    @Test func aTombstoneIsKeptWhileAMemberIsUnreachable() {
         let script = Script()
         script.elect()
         script.ask(.put(x, "a"))
@@ -241,7 +241,7 @@ import Testing
         #expect(script.record(x, on: 1)?.isTombstone == true)
     }
 
-    @Test(arguments: [true, false]) func aCorruptRecordIsReadFromTheOthersAndRepaired(wholly: Bool) {
+    @Test(arguments: [true, false]) func aCorruptRecordIsReadFromPeersAndRepaired(wholly: Bool) {
         let script = Script()
         script.elect()
         script.ask(.put(x, "a"))
@@ -253,7 +253,7 @@ import Testing
     /// The case of seed 3914 of `swarm`: the response predates the leader's write, and would make it lose that write. A
     /// leader that remembers its own write rejects the response in any case, but after many other writes it no longer
     /// remembers.
-    @Test(arguments: [0, 512]) func aResponseToAnEarlierQuestionAboutAKeyDoesNotCount(recentChanges: Int) {
+    @Test(arguments: [0, 512]) func aResponseToAnEarlierQueryForAKeyIsIgnored(recentChanges: Int) {
         func isKnown(_ parcel: Script.Parcel) -> Bool {
             if parcel.from == NodeID(2), case .known = parcel.outgoing.message { true } else { false }
         }

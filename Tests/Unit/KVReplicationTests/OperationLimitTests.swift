@@ -21,7 +21,7 @@ import Testing
             Transaction(tests: [], then: gets + [.increment(x, by: 1)], otherwise: []))
         #expect(script.ask(operation)?.valueBytes == Transaction.maximumReadBytes)
         script.ask(.put(keys[4], "v"))
-        #expect(script.ask(operation) == .refused(.tooLarge))
+        #expect(script.ask(operation) == .rejected(.tooLarge))
         #expect(script.ask(.get(x))?.text == "1")
     }
 
@@ -29,13 +29,13 @@ import Testing
         var transaction = Transaction(tests: [], then: [], otherwise: [.get(x)])
         for limit in [nil, UInt32(100)] {
             transaction.readLimit = limit
-            var loader = TransactionLoader(transaction, wall: 0)
+            var loader = TransactionLoader(transaction, wallMilliseconds: 0)
             _ = loader.load(record(String(repeating: megabyte, count: 5)), of: x)
             #expect(loader.isOverLimit == (limit != nil))
         }
     }
 
-    @Test func longValuesThatAreNotReturnedStillDecide() {
+    @Test func longValuesThatAreNotReturnedStillAffectComparisonsAndIncrements() {
         let script = Script()
         script.elect()
         script.ask(.put(x, megabyte))
@@ -44,7 +44,8 @@ import Testing
         script.ask(.transact(if: [(x, megabyte)], [(y, "-" + String(repeating: "0", count: 5_000) + "7")]))
         script.ask(.transaction(Transaction(tests: [], then: [.increment(y, by: 1)], otherwise: [])))
         #expect(script.ask(.get(y))?.text == "-6")
-        var loader = TransactionLoader(Transaction(tests: [], then: [.delete(x, .none)], otherwise: []), wall: 0)
+        var loader = TransactionLoader(
+            Transaction(tests: [], then: [.delete(x, .none)], otherwise: []), wallMilliseconds: 0)
         let kept = loader.load(record(megabyte), of: x)
         #expect(kept.value?.count == 1)
     }
@@ -56,7 +57,7 @@ import Testing
         turn.respond(0, .value(record("v")))
         turn.respond(0, .transacted(true, [large, .written(.zero, acks: 2, required: 2, value: nil)]))
         let replies = turn.output.replies
-        let rejected = replies.indices.filter { replies[$0].outcome == .refused(.overloaded) }
+        let rejected = replies.indices.filter { replies[$0].outcome == .rejected(.overloaded) }
         #expect(rejected == [128])
     }
 
@@ -66,7 +67,7 @@ import Testing
             (record("5"), 0, 6),
         ]
         for (current, expiry, sum) in cases {
-            let decision = Decision(.increment(x, by: 1, expiresAt: 900), current: current, wall: 100)
+            let decision = Decision(.increment(x, by: 1, expiresAt: 900), current: current, wallMilliseconds: 100)
             guard case .write(_, expiry, sum?) = decision else {
                 Issue.record("expected \(sum) until \(expiry), got \(decision)")
                 continue

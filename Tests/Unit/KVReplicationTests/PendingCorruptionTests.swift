@@ -5,7 +5,7 @@ import Testing
 
 /// A corrupt record that no other member can supply.
 @Suite struct PendingCorruptionTests {
-    @Test func `whoever asks for it in vain learns that it is corrupt, and others are served`() throws {
+    @Test func `a read of an unrecoverable corrupt record fails, and other keys are still served`() throws {
         let script = Script(nodes: 1, members: [1])
         script.elect()
         #expect(script.ask(.put(x, "gone"))?.version != nil)
@@ -16,7 +16,7 @@ import Testing
         #expect(script.responses[waiting] == nil)
         #expect(script.machines[NodeID(1)]?.corruptCount == 1)
         script.step(NodeID(1), .cancel(id: waiting))
-        #expect(script.responses[waiting] == .refused(.failed))
+        #expect(script.responses[waiting] == .rejected(.failed))
         #expect(script.ask(.get(y))?.text == "other")
         #expect(script.ask(.put(x, "new"))?.version != nil)
         #expect(script.ask(.get(x))?.text == "new")

@@ -11,13 +11,14 @@ extension Electorate {
     private var proposals = Proposals()
     private var violations: [String] { proposals.checkInvariants(electorate: .three) }
 
-    private mutating func propose(_ keys: Key..., part: Proposals.Part = .none) {
+    private mutating func propose(_ keys: Key..., part: Proposals.TransactionRole = .none) {
         for key in keys {
             let sequence = proposals.next
             let record = Record(key: key, version: Version(ballot: .zero, sequence: sequence), value: [1])
             proposals.append(
                 .init(
-                    key: key, record: record, acks: 0, operation: 100 + sequence, number: nil, bytes: 1, part: part,
+                    key: key, record: record, acks: 0, operation: 100 + sequence, number: nil, bytes: 1,
+                    transactionRole: part,
                     sentAt: 0))
             if part != .held { proposals.markInFlight(key, sequence) }
         }
@@ -25,25 +26,25 @@ extension Electorate {
 
     private mutating func commit(_ sequence: UInt64, acks: Electorate.Set = 0b111) {
         proposals.acknowledge(sequence, by: acks)
-        proposals.choose(sequence)
-        _ = proposals.settle(proposals[sequence].key, chosen: sequence)
+        proposals.markChosen(sequence)
+        _ = proposals.finishInFlight(proposals[sequence].key, chosen: sequence)
     }
 
     private mutating func trim(before limit: UInt64 = .max, tail: Int = 10) -> [Electorate.Set] {
         var missing: [Electorate.Set] = []
-        while let next = proposals.trim(before: limit, everyone: 0b111, maximumTail: tail) {
+        while let next = proposals.trim(before: limit, allMembers: 0b111, maximumTail: tail) {
             missing.append(next.missing)
         }
         return missing
     }
 
-    @Test mutating func proposalsAreChosenInAnyOrder() {
+    @Test mutating func proposalsAreCommittedInAnyOrder() {
         propose(x, y, x)
         commit(2)
         #expect(proposals.firstUnchosen == 1)
         commit(1)
         #expect(proposals.firstUnchosen == 3)
-        #expect(proposals.unchosen == 1)
+        #expect(proposals.unchosenCount == 1)
         #expect(proposals.newestInFlight(x) == 3)
         #expect(proposals.newestInFlight(y) == nil)
         #expect(violations == [])
@@ -80,23 +81,23 @@ extension Electorate {
     @Test mutating func aHeldWriteDoesNotSupersedeASentWrite() {
         propose(x)
         propose(x, part: .held)
-        #expect(proposals.lastOfEachKey == [x: 1])
+        #expect(proposals.lastSequenceByKey == [x: 1])
         proposals.release(2, now: 5)
-        #expect(proposals.lastOfEachKey == [x: 2])
+        #expect(proposals.lastSequenceByKey == [x: 2])
     }
 
-    @Test mutating func onlyUnchosenOperationsAreAbandoned() {
+    @Test mutating func onlyUncommittedOperationsAreAbandoned() {
         propose(x, y, x)
         commit(2)
-        let (first, second) = (proposals.abandon([101, 102]), proposals.abandon([101]))
+        let (first, second) = (proposals.detachOperations([101, 102]), proposals.detachOperations([101]))
         #expect(first.map { $0.id } == [101])
         #expect(second.isEmpty)
     }
 
     @Test mutating func invariantsDetectMisuse() {
         propose(x, y)
-        proposals.choose(1)
-        proposals.choose(1)
+        proposals.markChosen(1)
+        proposals.markChosen(1)
         proposals.dropRecord(2)
         #expect(
             violations == [

@@ -24,7 +24,7 @@ import Testing
         let writes = Transaction(tests: [], then: [.put(x, "1"), .put(y, "2")], otherwise: [])
         _ = script.ask(.transaction(writes), at: NodeID(1))
         script.run(milliseconds: 100)
-        #expect(script.machines[NodeID(1)]?.awaited == [NodeID(2), NodeID(3)])
+        #expect(script.machines[NodeID(1)]?.awaitedMembers == [NodeID(2), NodeID(3)])
     }
 
     /// Nodes 1 and 3 have no link. Both lead for a moment, and each needs node 2.
@@ -43,7 +43,7 @@ import Testing
 
     /// The other members agree, and the leader gets a request before its own disk has responded. Its own record, which
     /// is newer than theirs and not chosen, is therefore not among the responses.
-    @Test func whatTheLeaderAloneHoldsIsNotShown() {
+    @Test func aRecordThatOnlyTheLeaderHasIsNotReturned() {
         let script = Script()
         script.elect()
         script.ask(.put(x, "chosen"))
@@ -71,7 +71,7 @@ import Testing
     /// Two leaders each leave a record only on their own disk. Once the older record has been returned, the newer one
     /// must not come back. The older one therefore needs a new version, even where it could be copied to both sets of a
     /// move.
-    @Test func whatIsNotChosenIsWrittenAgainInTheMiddleOfAMove() {
+    @Test func anUncommittedRecordIsReproposedDuringAMove() {
         let script = Script(nodes: 4)
         script.elect()
         let joint = script.machines[NodeID(1)]?.state.membership.moving(to: [1, 2, 4].map { NodeID($0) })
@@ -106,7 +106,7 @@ import Testing
         #expect(script.ask(.get(x))?.text == "one")
     }
 
-    @Test func confirmationsOfEarlierRoundsDoNotCount() throws {
+    @Test func confirmationsFromEarlierRoundsAreIgnored() throws {
         let policy = try ReplicationPolicy(replicas: 5, write: 3, read: 3)
         let script = Script(nodes: 5, members: [1, 2, 3, 4, 5], policy: policy)
         script.elect()
@@ -120,7 +120,7 @@ import Testing
         #expect(script.responses[read] == nil)
     }
 
-    @Test func aBarrierWaitsForAConfirmationThatFollowsIt() {
+    @Test func aBarrierWaitsForALeadershipConfirmationAfterItsArrival() {
         let script = Script()
         script.elect()
         script.ask(.put(x, "old"))
@@ -145,7 +145,7 @@ import Testing
     }
 
     /// A broken or hostile peer sends numbers that no cluster reaches, and that would overflow when incremented.
-    @Test func numbersThatNoClusterReachesAreIgnored() throws {
+    @Test func implausiblyLargeCountersInMessagesAreIgnored() throws {
         let script = Script()
         script.elect()
         let state = try #require(script.machines[NodeID(1)]?.state)
@@ -176,7 +176,7 @@ import Testing
     }
 
     /// Only the leader, whose disk is slow to respond, has a record of the key, so it was never chosen.
-    @Test func whatTheLeaderAloneHoldsIsWrittenOverWhereTheOthersHoldNothing() {
+    @Test func aKeyThatOnlyTheLeaderHasIsReadAsAbsent() {
         let script = Script()
         script.elect()
         let response = readWhereTheLeaderAloneHoldsANewerOne(script)
@@ -213,7 +213,7 @@ import Testing
 
     /// One member's page ends before a key that the other member's page shows. The key's absence from the first page
     /// proves nothing.
-    @Test func aPageSaysNothingOfWhatLiesBehindItsEnd() {
+    @Test func aKeyBeyondTheEndOfAPageIsNotTreatedAsAbsent() {
         var settings = MachineSettings()
         settings.rangeKeys = 1
         settings.recentChanges = 0
@@ -242,7 +242,7 @@ import Testing
 
     /// One of the two members with the newest record cannot read it, and the other is down. The third member's older
     /// record must not be mistaken for the newest.
-    @Test func aCorruptRecordHasNoVoteInAWalk() {
+    @Test func aCorruptRecordHasNoVoteInAFullKeyComparison() {
         var settings = MachineSettings()
         settings.recentChanges = 0
         let script = Script(settings: settings)

@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct RecentChangesTests {
     @Test(arguments: [0, 1, 4, 40, 128], [4, 480])
-    func theLastChangesAreKnownAtAnyCapacity(capacity: Int, keyBytes: Int) {
+    func theLatestChangesAreRetainedAtAnyCapacity(capacity: Int, keyBytes: Int) {
         func change(_ number: Int) -> (key: Key, version: Version) {
             let name = Array("\(number)".utf8)
             let key = Key(unchecked: name + [UInt8](repeating: 0x2D, count: keyBytes - name.count))
@@ -15,8 +15,8 @@ import Testing
         var (recent, random) = (RecentChanges(capacity: capacity, last: restarted), SplitMix64(seed: 1))
         for number in 101...500 {
             recent.record(change(number).key, from: nil, to: change(number).version)
-            if random.below(150) == 0 { recent.makeMark(.zero, digest: PartitionDigest()) }
-            let oldest = change(number - RecentChanges.lastCount + 1)
+            if random.below(150) == 0 { recent.setMark(.zero, digest: PartitionDigest()) }
+            let oldest = change(number - RecentChanges.minimumRememberedCount + 1)
             #expect(recent.newest(of: oldest.key) == oldest.version, "after change \(number)")
         }
         #expect(recent.newest(of: change(101).key) == nil)

@@ -76,7 +76,7 @@ import Testing
 
     // MARK: - The limit on remembered changes
 
-    @Test func whatIsRememberedOfAllPartitionsTogetherIsBounded() {
+    @Test func recentChangesAreBoundedAcrossAllPartitions() {
         for partitions in [1, 4, 64, 100, 256, 1_024] {
             let each = MachineSettings(partitions: partitions).recentChanges
             #expect(each >= 128 && each <= 2_048)
@@ -88,7 +88,7 @@ import Testing
 
     // MARK: - Leader changes
 
-    @Test(arguments: [200, 800]) func aLeaderChangeCostsWhatWasInFlightNotWhatIsHeld(count: Int) {
+    @Test(arguments: [200, 800]) func failoverCostDependsOnWritesInFlightNotOnDataSize(count: Int) {
         var settings = MachineSettings()
         settings.recentChanges = 64
         let script = Self.filled(count, Script(settings: settings))
@@ -128,7 +128,7 @@ import Testing
         Self.expectEqual(script, (0..<60).map(Self.key))
     }
 
-    @Test func whatIsBeyondTheRecentChangesIsWalked() {
+    @Test func differencesBeyondTheRecentChangesNeedAFullKeyComparison() {
         var settings = MachineSettings()
         settings.recentChanges = 2
         let script = Self.filled(40, Script(settings: settings))
@@ -144,7 +144,7 @@ import Testing
         Self.expectEqual(script, (0..<40).map(Self.key))
     }
 
-    @Test func aWholeClusterThatWasKilledRemembersFromItsJournals() {
+    @Test func recentChangesAreRecoveredFromTheJournalsAfterAllNodesCrash() {
         let script = Self.filled(100)
         let written = (0..<4).map { Self.key($0) }
         Self.die(script, writing: written)
@@ -189,7 +189,7 @@ import Testing
         Self.expectEqual(script, (0..<60).map(Self.key))
     }
 
-    @Test func aQuestionAskedLateIsRespondedAsOfThePromise() {
+    @Test func aLateQueryReturnsVersionsAsOfThePromise() {
         var settings = MachineSettings()
         settings.recentChanges = 16
         let script = Self.filled(60, Script(settings: settings))
@@ -210,7 +210,7 @@ import Testing
         Self.expectEqual(script, (0..<60).map(Self.key))
     }
 
-    @Test func aMemberThatForgotThePromiseIsWalked() {
+    @Test func aMemberThatRestartedAfterItsPromiseNeedsAFullKeyComparison() {
         let script = Self.filled(30)
         let written = (0..<4).map { Self.key($0) }
         Self.die(script, writing: written)
@@ -229,7 +229,7 @@ import Testing
         Self.expectEqual(script, (0..<30).map(Self.key))
     }
 
-    @Test func tooManyWritesSinceThePromiseEndInAWalk() {
+    @Test func tooManyWritesSinceThePromiseCauseAFullKeyComparison() {
         var settings = MachineSettings()
         settings.recentChanges = 8
         let script = Self.filled(30, Script(settings: settings))
@@ -247,7 +247,7 @@ import Testing
         Self.expectEqual(script, (0..<30).map(Self.key))
     }
 
-    @Test(arguments: [true, false]) func aCorruptRecordAmongThemIsNeitherPresentNorAbsent(wholly: Bool) {
+    @Test(arguments: [true, false]) func aCorruptRecordAmongTheRecentChangesIsNeitherPresentNorAbsent(wholly: Bool) {
         let script = Self.filled(30)
         let written = (0..<4).map { Self.key($0) }
         Self.die(script, writing: written)
@@ -263,7 +263,7 @@ import Testing
         Self.expectEqual(script, (0..<24).map(Self.key))
     }
 
-    @Test func aPurgeThatOneMemberMissedIsSettled() {
+    @Test func aPurgeThatOneMemberMissedIsReconciled() {
         let script = Self.filled(30)
         script.ask(.delete(Self.key(7), .none))
         // The purge never reaches node 2, which leads next.
@@ -282,7 +282,7 @@ import Testing
         Self.expectEqual(script, (0..<30).map(Self.key))
     }
 
-    @Test func lostQuestionsAndResponsesAreRepeated() {
+    @Test func lostQueriesAndResponsesAreRetried() {
         let script = Self.filled(40)
         let written = (0..<4).map { Self.key($0) }
         Self.die(script, writing: written)
@@ -305,7 +305,7 @@ import Testing
 
     // MARK: - Repair
 
-    @Test func aMemberThatMissedAFewWritesIsNotWalked() {
+    @Test func aMemberThatMissedAFewWritesNeedsNoFullKeyComparison() {
         var settings = MachineSettings()
         settings.maximumTail = 0
         let script = Self.filled(80, Script(settings: settings))
@@ -328,7 +328,7 @@ import Testing
     }
 
     /// The member's own recent changes are also compared, so the leader can query as many keys as two members remember.
-    @Test func aMemberThatMissedAsManyAsAreRememberedIsNotWalked() {
+    @Test func aMemberWhoseMissedWritesFitInTheRecentChangesNeedsNoFullKeyComparison() {
         var settings = MachineSettings(partitions: 64)
         settings.maximumTail = 0
         let remembered = settings.recentChanges
@@ -345,7 +345,7 @@ import Testing
         Self.expectEqual(script, (0..<2 * remembered).map(Self.key))
     }
 
-    @Test func aMemberThatMissedMoreIsWalked() {
+    @Test func aMemberWhoseMissedWritesExceedTheRecentChangesNeedsAFullKeyComparison() {
         var settings = MachineSettings()
         settings.maximumTail = 0
         settings.recentChanges = 4
@@ -364,7 +364,7 @@ import Testing
 
     // MARK: - Bounds
 
-    @Test func listsOfLongKeysAreBounded() {
+    @Test func messagesThatListLongKeysAreBoundedInSize() {
         let script = Script()
         script.elect()
         let keys = (0..<600).map { Key(unchecked: Array("\($0)".utf8) + [UInt8](repeating: 97, count: 470)) }

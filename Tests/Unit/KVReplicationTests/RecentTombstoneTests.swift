@@ -18,7 +18,7 @@ import Testing
         return (script, keys)
     }
 
-    @Test func aLaterLeaderPurgesThem() {
+    @Test func aLaterLeaderPurgesInheritedTombstones() {
         let (script, keys) = deleted(12)
         script.run(milliseconds: 4_000)
         // Tombstones must not be purged while a member is missing: it might bring back deleted records.
@@ -30,7 +30,7 @@ import Testing
         for key in keys { #expect(script.ask(.get(key)) == .absent) }
     }
 
-    @Test func moreThanThereIsPlaceForGoInTheEnd() {
+    @Test func tombstonesBeyondTheTrackingLimitAreEventuallyPurged() {
         let script = RecentTests.filled(400)
         let keys = (0..<400).map(RecentTests.key)
         for key in keys { script.ask(.delete(key, .none)) }
@@ -38,7 +38,7 @@ import Testing
         for node in [1, 2, 3] as [UInt32] { #expect(keys.allSatisfy { script.record($0, on: node) == nil }) }
     }
 
-    @Test func aKeyWrittenAgainStays() {
+    @Test func aRecreatedKeyIsNotPurged() {
         let (script, keys) = deleted(12)
         RecentTests.revive(script, 1)
         script.run(milliseconds: 300)

@@ -34,7 +34,7 @@ import Testing
         return script
     }
 
-    @Test func theNewestThatIsLeftCountsEvenInOneCopy() throws {
+    @Test func theNewestSurvivingVersionWinsEvenIfOnlyOneReplicaHasIt() throws {
         let script = putBack()
         script.configure(recovered([1, 2, 4], from: [1, 2, 3]), on: [1, 2, 3, 4])
         script.run(milliseconds: 5_000)
@@ -49,7 +49,7 @@ import Testing
         #expect(script.record(y, on: 3) == nil)
     }
 
-    @Test func nobodyLeadsBeforeEveryCopyWasHeard() {
+    @Test func noLeaderIsElectedUntilEveryReplicaHasResponded() {
         let script = putBack()
         script.isolate(3)
         script.configure(recovered([1, 2, 4], from: [1, 2, 3]), on: [1, 2, 3, 4])
@@ -61,7 +61,7 @@ import Testing
     }
 
     /// A member's report about itself stays true until the recovery's own membership arrives.
-    @Test func behindTheFenceNothingOlderIsTakenOver() throws {
+    @Test func aFencedMemberAdoptsNoMembershipFromALowerEpoch() throws {
         let script = Script(nodes: 4)
         script.elect()
         let joint = try #require(

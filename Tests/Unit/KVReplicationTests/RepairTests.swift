@@ -47,16 +47,16 @@ import Testing
 
     /// A page has four keys. The member must not have to wait for the next page while it stores the keys of the last
     /// one.
-    @Test func theNextKeysAreLookedAtBeforeTheLastCopyIsConfirmed() {
+    @Test func theNextPageIsReadBeforeThePreviousCopyIsAcknowledged() {
         let most = copies(window: 16, valueBytes: 1)
         #expect(most >= 9 && most <= 20)
     }
 
-    @Test func copiesOnTheirWayAreBoundedByTheirBytes() {
+    @Test func copiesInFlightAreLimitedByTheirTotalSize() {
         #expect(copies(window: 512, valueBytes: 1 << 20) <= 8)
     }
 
-    @Test func moreIsOnItsWayWhileNobodyWaits() {
+    @Test func moreCopiesAreInFlightWithoutClientLoad() {
         let most = copies(window: 4, valueBytes: 1, hasNoClientLoad: true)
         #expect(most > 4 && most <= 16)
     }
@@ -95,7 +95,7 @@ import Testing
 
     /// The member is late to confirm the records that it was sent. Only the leader has the records that have since
     /// replaced them.
-    @Test func aLateConfirmationIsNotOneOfWhatWasWrittenSince() throws {
+    @Test func aLateCopyAcknowledgementDoesNotCoverNewerWrites() throws {
         var settings = MachineSettings()
         settings.recentChanges = 0
         let script = Script(settings: settings)
@@ -164,7 +164,7 @@ import Testing
 
     /// The record is not among the member's recent changes, and the leader has no such key. Only a walk finds it, after
     /// the keys that the member lacks.
-    @Test func whatAMemberAloneHoldsIsWrittenOver() throws {
+    @Test func aRecordThatOnlyOneFollowerHasIsOverwritten() throws {
         let script = Script()
         script.elect()
         for number in 0..<30 { script.ask(.put(RecentTests.key(number), "v")) }

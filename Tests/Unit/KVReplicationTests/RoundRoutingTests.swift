@@ -15,7 +15,7 @@ import Testing
 
     private var recipients: [UInt32] { script.bag.map(\.outgoing.to.rawValue) }
 
-    @Test func `a busy leader asks one follower`() {
+    @Test func `a busy leader confirms reads with only one follower`() {
         let id = script.ask(.get(y), at: NodeID(1))
         #expect(recipients == [2])
         script.settle()
@@ -32,7 +32,7 @@ import Testing
         #expect(script.ask(.get(x))?.text == "1")
     }
 
-    @Test func `a closed link redirects the round without a tick`() {
+    @Test func `a closed link redirects the confirmation round immediately`() {
         script.isolate(2)
         let id = script.ask(.get(y), at: NodeID(1))
         script.step(NodeID(1), .peerLost(NodeID(2)))
@@ -48,10 +48,10 @@ import Testing
 
     @Test func `a corrupt leader is still detected`() {
         script.stores[NodeID(1)]?.falsify(y, as: nil)
-        #expect(script.ask(.get(y)) == .refused(.electing))
+        #expect(script.ask(.get(y)) == .rejected(.electing))
     }
 
-    @Test func `the spared follower still gets heartbeats`() {
+    @Test func `the follower that is skipped for reads still gets heartbeats`() {
         var heartbeats = 0
         script.loses = { parcel in
             if parcel.outgoing.to == NodeID(3) { heartbeats += 1 }

@@ -172,7 +172,7 @@ extension Outcome {
         }
     }
     var number: Int64? { if case .written(_, _, _, let number) = self { number } else { nil } }
-    var isRefused: Bool { if case .refused = self { true } else { false } }
+    var isRejected: Bool { if case .rejected = self { true } else { false } }
     var isUnknown: Bool { if case .unknown = self { true } else { false } }
 }
 

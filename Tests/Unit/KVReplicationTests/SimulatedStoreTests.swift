@@ -20,7 +20,7 @@ import KVSimulator
 
     /// The case of seeds 10077204 and 10186019 of `membership`: a member acknowledges a record, rejoins and gets a
     /// newer one, all within one slow sync. That must not be reported as a false acknowledgement.
-    @Test func whatOneSyncPutOnTheDiskAndWipedWasThere() {
+    @Test func aRecordWrittenAndWipedInOneSyncCountsAsHavingReachedTheDisk() {
         var store = store()
         store.put(key, record(1), replacing: .absent)
         store.wipe()
@@ -33,7 +33,7 @@ import KVSimulator
         #expect(store.reached(key, record(2).version))
     }
 
-    @Test func whatWasWipedByAnEarlierSyncIsNotThere() {
+    @Test func aRecordWipedByAnEarlierSyncNoLongerCountsAsOnDisk() {
         var store = store()
         store.put(key, record(1), replacing: .absent)
         store.syncAll()
@@ -48,7 +48,7 @@ import KVSimulator
     /// The case of seeds 10075775 and 10162393 of `disks`: a corrupt record must not count as repaired before the newer
     /// one is on the disk. Otherwise another disk may be lost while a crash brings the corrupt record back, which no
     /// replication survives.
-    @Test func aSpoiltRecordCountsUntilTheNewerOneIsOnTheDisk() {
+    @Test func aRecordCountsAsCorruptUntilItsReplacementIsOnDisk() {
         var store = store()
         store.put(key, record(1), replacing: .absent)
         store.syncAll()

@@ -11,14 +11,14 @@ import Testing
         return seeds.map { Simulation(seed: $0, options: options).run() }
     }
 
-    @Test(arguments: 0..<4) func seedsEndWellAndLinearizably(block: UInt64) {
+    @Test(arguments: 0..<4) func swarmSeedsAreLinearizableAndHaveNoViolations(block: UInt64) {
         for report in run(block * 8..<(block + 1) * 8, .swarm) {
             #expect(report.violations.isEmpty, "\(report.description)")
         }
     }
 
     @Test(arguments: FaultProfile.allCases.filter { $0 != .busy && $0 != .swarm })
-    func everyKindOfWeatherEndsWell(weather: FaultProfile) {
+    func faultProfilesRunWithoutViolations(weather: FaultProfile) {
         for report in run(100..<104, weather) { #expect(report.violations.isEmpty, "\(report.description)") }
     }
 
@@ -29,7 +29,7 @@ import Testing
         }
     }
 
-    @Test func safetyModeEndsWithTheBadWeather() {
+    @Test func safetyModeSkipsTheHealingPhase() {
         var options = Simulation.Options()
         options.mode = .safety
         let report = Simulation(seed: 7, options: options).run()
@@ -37,7 +37,7 @@ import Testing
         #expect(report.metrics.healing == 0)
     }
 
-    @Test func theSameSeedIsTheSameRun() {
+    @Test func theSameSeedProducesTheSameRun() {
         for weather in [FaultProfile.swarm, .controller, .membership] {
             let first = run(3..<5, weather)
             let second = run(3..<5, weather)
@@ -46,7 +46,7 @@ import Testing
         }
     }
 
-    @Test func theStoryChangesNothing() {
+    @Test func recordingATraceDoesNotChangeTheRun() {
         var options = Simulation.Options()
         let silent = Simulation(seed: 5, options: options).run()
         options.storyLength = 100
@@ -63,7 +63,7 @@ import Testing
             (155, "a tombstone whose purge was lost was never compared away under the same ballot"),
             (90, "one damaged member of two kept a move from ending"),
             (954, "a record damaged on its only member kept a move from ending"),
-        ] as [(UInt64, String)]) func aBugOfOldStaysAway(seed: UInt64, bug: String)
+        ] as [(UInt64, String)]) func seedsOfFixedBugsStillPass(seed: UInt64, bug: String)
     {
         for report in run(seed..<seed + 1, .classic) {
             #expect(report.violations.isEmpty, "\(bug)\n\(report.description)")
@@ -71,7 +71,7 @@ import Testing
     }
 
     /// The listed key had been deleted, and its tombstone purged, before the listing's barrier passed.
-    @Test func aListingOfWhatWasPurgedSinceIsNotAccused() {
+    @Test func aListingOfASincePurgedKeyIsNotAViolation() {
         for report in run(50_032_208..<50_032_209, .disks) {
             #expect(report.violations.isEmpty, "\(report.description)")
         }
@@ -85,8 +85,9 @@ import Testing
         }
     }
 
-    @Test(arguments: [(1, 1, 1), (3, 3, 1), (3, 1, 3), (5, 3, 3)]) func everyPolicyHolds(n: Int, w: Int, r: Int) throws
-    {
+    @Test(arguments: [(1, 1, 1), (3, 3, 1), (3, 1, 3), (5, 3, 3)]) func everyReplicationPolicyRunsWithoutViolations(
+        n: Int, w: Int, r: Int
+    ) throws {
         var options = Simulation.Options()
         options.policy = try ReplicationPolicy(replicas: n, write: w, read: r)
         for seed in 10_000..<10_003 as Range<UInt64> {

@@ -13,7 +13,7 @@ import Testing
         script.run(milliseconds: 3_000)
         #expect(script.machines[try #require(script.leader)]?.lacksQuorumToSync == (failed == 1))
         if failed == 1 {
-            #expect(script.ask(.get(x)) == .refused(.noQuorum(reachable: 2, required: 3)))
+            #expect(script.ask(.get(x)) == .rejected(.noQuorum(reachable: 2, required: 3)))
         } else {
             #expect(script.read(x) == ["1"])
         }

@@ -11,11 +11,11 @@ import Testing
         search.requestPass()
         #expect(search.poll(now: 109, interval: 10) == false)
         #expect(search.poll(now: 110, interval: 10) == true)
-        #expect(search.after == x)
+        #expect(search.lastScannedKey == x)
         search.advance(past: WalkPage(entries: [], next: nil), now: 110)
         #expect(search.poll(now: 200, interval: 10) == false)
         #expect(search.poll(now: 210, interval: 10) == true)
-        #expect(search.after == nil)
+        #expect(search.lastScannedKey == nil)
         search.advance(past: WalkPage(entries: [], next: nil), now: 210)
         for now: UInt64 in [300, 400] { #expect(search.poll(now: now, interval: 10) == false) }
     }

@@ -24,7 +24,7 @@ import Testing
 
     // MARK: - One transaction
 
-    @Test func `the client waits for one round trip, and nothing is written before`() {
+    @Test func `the client waits for one round trip, and no key is written before the response`() {
         let script = Script()
         script.elect()
         let id = script.ask(.transact(if: [(x, nil)], [(x, "1"), (y, "1")]), at: NodeID(1))
@@ -55,7 +55,7 @@ import Testing
         #expect(script.read(x, y) == ["old", nil])
     }
 
-    @Test func `a transaction of reads writes no register, and waits for a confirmation as a read does`() {
+    @Test func `a read-only transaction writes no transaction record and is confirmed like a read`() {
         let script = Script()
         script.elect()
         script.ask(.put(x, "1"))
@@ -68,7 +68,7 @@ import Testing
 
     /// The transaction record may be lost with the leader. A client that saw the old value of one key could then see
     /// the new value of another.
-    @Test func `nobody reads or writes the keys of a transaction that is not chosen`() {
+    @Test func `a transaction blocks conflicting reads and writes until it is chosen`() {
         let script = Script()
         script.elect()
         for key in [x, y, z] { script.ask(.put(key, "1")) }
@@ -90,7 +90,7 @@ import Testing
 
     // MARK: - The transaction record
 
-    @Test func `transactions that begin while a register is in flight leave together in the next`() {
+    @Test func `transactions that begin while a transaction record is in flight share the next one`() {
         let script = Script()
         script.elect()
         let registers = Registers(of: script)
@@ -103,7 +103,7 @@ import Testing
     }
 
     /// The transactions in the next transaction record are not chosen together with this one.
-    @Test func `a transaction is answered only with the register that lists it`() {
+    @Test func `a transaction is acknowledged only when a transaction record that lists it is chosen`() {
         let script = Script()
         script.elect()
         script.loses = { $0.register.map { $0.entries.count > 1 } ?? false }
@@ -116,7 +116,7 @@ import Testing
         #expect(script.read(x, y) == ["1", nil])
     }
 
-    @Test func `after a second of rest an empty register is written`() {
+    @Test func `an empty transaction record is written after one idle second`() {
         let script = Script()
         script.elect()
         script.ask(.transact(if: [], [(x, "1"), (y, "1")]))
@@ -128,7 +128,7 @@ import Testing
         #expect(registers.listed == [0])
     }
 
-    @Test func `a new leader replaces the corrupt register of a member`() {
+    @Test func `a new leader replaces a member's corrupt transaction record`() {
         let script = Script()
         script.elect()
         script.ask(.transact(if: [], [(x, "1"), (y, "1")]))
@@ -142,7 +142,7 @@ import Testing
     }
 
     /// Otherwise the transaction of a client that gave up long ago would take effect after some later election.
-    @Test func `what only the register of a returning member lists is soon forgotten`() {
+    @Test func `a transaction listed only by a returning member is soon discarded`() {
         let script = Script()
         script.elect()
         script.handOver(to: 3)
@@ -162,7 +162,7 @@ import Testing
     }
 
     /// Only the member that is down and the one that cannot read its transaction record know the transaction.
-    @Test func `a leader that has seen too few registers answers nothing`() {
+    @Test func `a leader that has seen too few transaction records serves no requests`() {
         let script = Script()
         script.elect()
         script.loses = { $0.outgoing.to == NodeID(2) && ($0.register != nil || $0.proposes()) || $0.proposes(y) }
@@ -181,11 +181,11 @@ import Testing
         #expect(script.responses[write]?.version != nil)
     }
 
-    @Test func `a full register lets others wait and then go on`() {
+    @Test func `later transactions wait while the transaction record is full, and then continue`() {
         let script = Script()
         script.elect()
         let registers = Registers(of: script)
-        let long = String(repeating: "a", count: MachineSettings().transactionBytes)
+        let long = String(repeating: "a", count: MachineSettings().maximumTransactionBytes)
         let first = script.ask(.transact(if: [], [(x, long)]), at: NodeID(1))
         let second = script.ask(.transact(if: [], [(y, "1")]), at: NodeID(1))
         let read = script.ask(.read([z]), at: NodeID(1))
@@ -196,9 +196,9 @@ import Testing
 
     // MARK: - Watchers
 
-    @Test func `the log of changes never cuts a transaction into two answers`() {
+    @Test func `the change log never splits a transaction across two responses`() {
         let ballot = Ballot(counter: 3, node: NodeID(1))
-        var log = ChangeLog(ballot: ballot, next: 1, proposed: 0, now: 0)
+        var log = ChangeLog(ballot: ballot, nextSequence: 1, proposed: 0, now: 0)
         for sequence in 1...8 as ClosedRange<UInt64> {
             let first: UInt64? = (2...4).contains(sequence) ? 2 : (5...6).contains(sequence) ? 5 : nil
             let record = Record(key: x, version: Version(ballot: ballot, sequence: sequence), value: [1])
@@ -207,7 +207,7 @@ import Testing
         }
         for limit in 1...8 {
             var responses: [[UInt64]] = []
-            var position = log.floor
+            var position = log.startVersion
             while case let (changes, areAll) = log.changes(after: position, limit: limit), !changes.isEmpty {
                 responses.append(changes.map(\.record.version.sequence))
                 position = changes.last?.record.version ?? position
@@ -220,7 +220,7 @@ import Testing
         }
     }
 
-    @Test func `watchers hear of a transaction once all of it is chosen`() throws {
+    @Test func `watchers receive a transaction only after all its writes are chosen`() throws {
         let script = Script()
         script.elect()
         func changes(after version: Version?) throws -> ([Key], upTo: Version) {

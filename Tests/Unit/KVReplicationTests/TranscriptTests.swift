@@ -11,7 +11,7 @@ import Testing
         """
     private static let isWriting = ProcessInfo.processInfo.environment["KV_WRITE_TRANSCRIPTS"] != nil
 
-    @Test(arguments: Story.all) func theStoryIsTheSame(story: Story) throws {
+    @Test(arguments: Story.all) func eachScenarioMatchesItsRecordedTranscript(story: Story) throws {
         let recorder = Recorder()
         story.play(recorder)
         recorder.end()

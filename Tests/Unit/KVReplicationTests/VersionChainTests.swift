@@ -27,7 +27,7 @@ import Testing
 
     private let lost = Outcome.unknown(acked: 1, required: 2)
 
-    @Test func aPlainHistoryIsFine() {
+    @Test func aSimpleHistoryIsValid() {
         #expect(
             findings([
                 call(1, .put(x, "1"), 0, 10, written(1)), call(2, .get(x), 11, 12, value("1", 1)),
@@ -38,7 +38,7 @@ import Testing
             ]) == [])
     }
 
-    @Test func aValueWrittenAgainByALeaderIsFine() {
+    @Test func aValueRestampedByALeaderIsValid() {
         #expect(
             findings([
                 call(1, .put(x, "1"), 0, 10, written(1)), call(2, .get(x), 11, 12, value("1", 5)),
@@ -46,7 +46,7 @@ import Testing
             ]) == [])
     }
 
-    @Test func aStaleReadIsFound() {
+    @Test func aStaleReadIsDetected() {
         #expect(
             findings([
                 call(1, .put(x, "1"), 0, 10, written(1)), call(2, .put(x, "2"), 11, 20, written(2)),
@@ -54,11 +54,11 @@ import Testing
             ]).count == 1)
     }
 
-    @Test func aLostWriteIsFound() {
+    @Test func aLostWriteIsDetected() {
         #expect(findings([call(1, .put(x, "1"), 0, 10, written(1)), call(2, .get(x), 11, 12, .absent)]).count == 1)
     }
 
-    @Test func anAbsenceThatADeleteExplainsIsFine() {
+    @Test func anAbsentKeyIsValidIfADeleteExplainsIt() {
         let put = call(1, .put(x, "1"), 0, 10, written(1))
         let absent = call(3, .get(x), 12, 14, .absent)
         #expect(findings([put, call(2, .delete(x, .none), 11, 20, written(2)), absent]) == [])
@@ -66,7 +66,7 @@ import Testing
         #expect(findings([put, call(2, .delete(x, .none), 15, 20, written(2)), absent]).count == 1)
     }
 
-    @Test func aDeletedValueThatComesBackIsFound() {
+    @Test func aDeletedValueThatReappearsIsDetected() {
         let calls = [
             call(1, .put(x, "1"), 0, 10, written(1)), call(2, .delete(x, .none), 11, 20, lost),
             call(3, .get(x), 21, 22, .absent), call(4, .get(x), 23, 24, value("1", 1)),
@@ -75,7 +75,7 @@ import Testing
         #expect(findings(Array(calls.dropLast())) == [])
     }
 
-    @Test func anUnknownWriteMayShowOnceOrNever() {
+    @Test func aWriteWithAnUnknownOutcomeTakesEffectAtMostOnce() {
         let unknown = call(1, .put(x, "1"), 0, 5, lost)
         let shown = call(2, .get(x), 11, 12, value("1", 3))
         let replaced = call(3, .put(x, "2"), 13, 14, written(4))
@@ -84,20 +84,20 @@ import Testing
         #expect(findings([unknown, shown, replaced, call(4, .get(x), 15, 16, value("1", 6))]).count == 1)
     }
 
-    @Test func aRefusedWriteThatShowsIsFound() {
+    @Test func aRejectedWriteThatBecomesVisibleIsDetected() {
         #expect(
             findings([
-                call(1, .put(x, "1"), 0, 10, .refused(.timeout)), call(2, .get(x), 11, 12, value("1", 1)),
+                call(1, .put(x, "1"), 0, 10, .rejected(.timeout)), call(2, .get(x), 11, 12, value("1", 1)),
             ]).count == 1)
     }
 
-    @Test func twoContentsOfOneVersionAreFound() {
+    @Test func twoValuesWithTheSameVersionAreDetected() {
         let first = call(1, .put(x, "1"), 0, 10, written(1))
         #expect(findings([first, call(2, .get(x), 5, 12, value("2", 1))]).count == 1)
         #expect(findings([first, call(2, .put(x, "2"), 0, 10, written(1))]).isEmpty == false)
     }
 
-    @Test func aComparisonThatDidNotFollowItsVersionIsFound() {
+    @Test func aWrongCompareAndSwapOutcomeIsDetected() {
         let base = call(1, .put(x, "1"), 0, 10, written(1))
         let winner = call(2, .put(x, "2", .version([version(1)])), 11, 20, written(2))
         #expect(findings([base, winner]) == [])
@@ -107,27 +107,27 @@ import Testing
         #expect(findings([base, failed]).count == 1)
     }
 
-    @Test func aLostIncrementIsFound() {
+    @Test func aLostIncrementIsDetected() {
         let first = call(1, .increment(x, by: 1), 0, 10, written(1, 1))
         #expect(findings([first, call(2, .increment(x, by: 1), 0, 10, written(2, 1))]).count == 1)
         #expect(findings([first, call(2, .increment(x, by: 1), 0, 10, written(2, 2))]) == [])
     }
 
-    @Test func aVersionThatGoesBackIsFound() {
+    @Test func aDecreasingVersionIsDetected() {
         #expect(
             findings([
                 call(1, .put(x, "1"), 0, 10, written(5)), call(2, .put(x, "2"), 11, 20, written(4)),
             ]).count == 1)
     }
 
-    @Test func aDeleteThatDidNotNameItsVersionCounts() {
+    @Test func aDeleteThatReportedNoVersionStillTakesEffect() {
         let deleted = call(2, .delete(x, .none), 11, 20, .written(.zero, acks: 2, required: 2, value: nil))
         let put = call(1, .put(x, "1"), 0, 10, written(1))
         #expect(findings([put, deleted, call(3, .get(x), 21, 22, .absent)]) == [])
         #expect(findings([put, deleted, call(3, .get(x), 21, 22, value("1", 1))]).count == 1)
     }
 
-    @Test func anExpiredValueMayBeGoneButNotComeBack() {
+    @Test func anExpiredValueMayDisappearButNotReappear() {
         let put = call(1, .put(x, value: [49], expiresAt: 100, .none), 0, 10, written(1))
         let gone = call(2, .get(x), 11, 12, .absent)
         #expect(findings([put, gone]) == [])
@@ -135,7 +135,7 @@ import Testing
     }
 
     /// The chain checker accepts every simulated history that the full search accepts.
-    @Test func simulatedHistoriesAreFine() {
+    @Test func simulatedHistoriesAreValid() {
         for seed in 300..<310 as Range<UInt64> {
             let verdict = HistoryCheck(Simulation(seed: seed).run().history)
             #expect(verdict.violations.isEmpty)

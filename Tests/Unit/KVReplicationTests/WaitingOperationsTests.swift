@@ -6,8 +6,10 @@ import Testing
 @Suite struct WaitingOperationsTests {
     private var waiters = WaitingOperations()
 
-    private func read(_ id: UInt64, round: UInt64 = 1, upTo: UInt64 = 0, claimedIn: UInt64 = 0) -> Waiting {
-        Waiting(id: id, operation: .get(x), wall: 0, round: round, upTo: upTo, claimedIn: claimedIn)
+    private func read(_ id: UInt64, round: UInt64 = 1, upTo: UInt64 = 0, claimedIn: UInt64 = 0) -> WaitingOperation {
+        WaitingOperation(
+            id: id, operation: .get(x), wallMilliseconds: 0, round: round, lastSequence: upTo,
+            firstClaimRound: claimedIn)
     }
 
     @Test mutating func removalCoversEveryQueue() {
@@ -15,19 +17,19 @@ import Testing
         waiters.park(read(4), on: x)
         waiters.awaitConfirmation(read(3, claimedIn: 7))
         waiters.addBarrier(read(2))
-        _ = waiters.addRead(.init(id: 1, outcome: .absent, upTo: 1))
+        _ = waiters.addRead(.init(id: 1, outcome: .absent, lastAwaitedSequence: 1))
         #expect(waiters.count == 5)
         #expect(waiters.ids == [1, 2, 3, 4, 5])
-        #expect(waiters.oldestClaim == 7)
+        #expect(waiters.oldestClaimRound == 7)
         let removed = waiters.remove([1, 2, 3, 4, 9])
         #expect(removed.map { $0.id } == [1, 2, 3, 4])
         #expect(removed.map { $0.key } == [nil, nil, nil, x])
         #expect(waiters.count == 1)
         #expect(waiters.parkedKeys == [y])
-        #expect(waiters.oldestClaim == 8)
+        #expect(waiters.oldestClaimRound == 8)
     }
 
-    @Test mutating func restoredOperationsKeepTheirPlace() {
+    @Test mutating func restoredOperationsKeepTheirQueuePosition() {
         waiters.park(read(1), on: x)
         let taken = waiters.takeParked(on: x) ?? []
         #expect(waiters.count == 0)
@@ -48,7 +50,7 @@ import Testing
         }
     }
 
-    @Test mutating func aBarrierNeedsItsRoundAndItsProposals() {
+    @Test mutating func aBarrierWaitsForItsConfirmationRoundAndEarlierProposals() {
         waiters.addBarrier(read(1, round: 2, upTo: 5))
         #expect(waiters.takeBarriers(confirmedUpTo: 1, before: 6) == [])
         #expect(waiters.takeBarriers(confirmedUpTo: 2, before: 5) == [])
@@ -59,9 +61,9 @@ import Testing
     @Test mutating func invariantsDetectMisuse() {
         waiters.park(read(1), on: x)
         waiters.awaitConfirmation(read(1))
-        _ = waiters.addRead(.init(id: 2, outcome: .absent, upTo: 3))
+        _ = waiters.addRead(.init(id: 2, outcome: .absent, lastAwaitedSequence: 3))
         #expect(
-            waiters.checkInvariants(confirmation: Confirmation(members: 3, now: 0), unchosen: 4..<6) == [
+            waiters.checkInvariants(confirmation: ConfirmationRounds(members: 3, now: 0), unchosen: 4..<6) == [
                 "operation 1 is queued twice", "operation 1 waits for a round that was not requested",
                 "read 2 does not wait for an unchosen proposal",
             ])

@@ -30,7 +30,7 @@ import Testing
         try #require(script.ask(.put(Key(key), String(repeating: "v", count: bytes)))?.version != nil)
     }
 
-    @Test func largeWritesToOtherKeysLoseNothing() throws {
+    @Test func largeWritesToOtherKeysDoNotEvictChangesOfAWatchedPrefix() throws {
         let start = try #require(try keys(after: nil)).upTo
         _ = try keys(of: Array("blob".utf8), after: nil)
         for key in ["config/a", "config/b"] {
@@ -44,7 +44,7 @@ import Testing
         #expect(try keys(of: Array("blob".utf8), after: start) == nil)
     }
 
-    @Test func aPrefixThatWasNotWatchedHasOnlyTheLog() throws {
+    @Test func anUnwatchedPrefixLosesChangesThatTheLogDropped() throws {
         let start = try #require(try keys(of: [], after: nil)).upTo
         try put("config/a")
         try put("blob", bytes: 2 * ChangeLog.maximumBytes)
@@ -52,19 +52,19 @@ import Testing
         #expect(try keys(after: start) == nil)
     }
 
-    @Test func onlyALimitedNumberOfPrefixesIsKeptUntilTheyAreIdle() {
-        var log = ChangeLog(ballot: .zero, next: 1, proposed: 0, now: 0)
-        for number in 0..<WatchedPrefixes.maximumPrefixes { log.watch(Array("\(number)".utf8), now: 0) }
-        log.watch(Self.prefix, now: 0)
-        #expect(log.droppedChanges(of: Self.prefix, after: log.floor) == nil)
-        log.watch(Self.prefix, now: ChangeLog.idleTimeout + 1)
-        #expect(log.droppedChanges(of: Self.prefix, after: log.floor) == [])
+    @Test func watchedPrefixesAreLimitedInNumberAndEvictedWhenIdle() {
+        var log = ChangeLog(ballot: .zero, nextSequence: 1, proposed: 0, now: 0)
+        for number in 0..<WatchedPrefixes.maximumPrefixes { log.recordWatchRequest(Array("\(number)".utf8), now: 0) }
+        log.recordWatchRequest(Self.prefix, now: 0)
+        #expect(log.droppedChanges(of: Self.prefix, after: log.startVersion) == nil)
+        log.recordWatchRequest(Self.prefix, now: ChangeLog.idleTimeout + 1)
+        #expect(log.droppedChanges(of: Self.prefix, after: log.startVersion) == [])
     }
 
     /// The log also recovers older changes, which it then drops a second time.
-    @Test(arguments: 1...5 as ClosedRange<UInt64>) func aResponseIsCompleteOrMissing(seed: UInt64) {
+    @Test(arguments: 1...5 as ClosedRange<UInt64>) func droppedChangesAreReturnedCompletelyOrNotAtAll(seed: UInt64) {
         var random = KVSimulator.Random(seed: seed)
-        var log = ChangeLog(ballot: .zero, next: 1, proposed: 0, now: 0)
+        var log = ChangeLog(ballot: .zero, nextSequence: 1, proposed: 0, now: 0)
         var (all, responses, losses) = ([ChosenChange](), 0, 0)
         for sequence in 1...3_000 as ClosedRange<UInt64> {
             let key = Key(unchecked: [random.pick([1, 2, 3, 3, 3]), random.pick([1, 2])])
@@ -73,16 +73,16 @@ import Testing
             all.append(ChosenChange(key: key, record: Record(key: key, version: version, value: value)))
             log.appendChosen(all.last)
             let position = Version(ballot: .zero, sequence: sequence - random.below(min(sequence, 300)))
-            guard position < log.floor, random.chance(0.2) else { continue }
+            guard position < log.startVersion, random.chance(0.2) else { continue }
             let prefix: [UInt8] = random.pick([[1], [1, 1], [2, 2]])
-            let dropped = Array(all[Int(position.sequence)..<Int(log.floor.sequence)])
-            log.watch(prefix, now: 0)
+            let dropped = Array(all[Int(position.sequence)..<Int(log.startVersion.sequence)])
+            log.recordWatchRequest(prefix, now: 0)
             if let found = log.droppedChanges(of: prefix, after: position) {
                 #expect(
                     found.map(\.record.version) == dropped.filter { $0.key.hasPrefix(prefix) }.map(\.record.version))
                 responses += 1
             } else {
-                log.recover(dropped, downTo: position)
+                log.prepend(dropped, downTo: position)
                 losses += 1
             }
         }

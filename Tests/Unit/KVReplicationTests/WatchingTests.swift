@@ -19,13 +19,13 @@ import Testing
             key: key, record: Record(key: key, version: version(sequence), value: [UInt8](repeating: 1, count: bytes)))
     }
 
-    @Test func nothingIsToldBeforeAllThatWasInFlightIsChosen() {
-        var log = ChangeLog(ballot: Self.ballot, next: 4, proposed: 6, now: 0)
+    @Test func nothingIsReportedUntilAllInFlightWritesAreChosen() {
+        var log = ChangeLog(ballot: Self.ballot, nextSequence: 4, proposed: 6, now: 0)
         for sequence in 4...6 as ClosedRange<UInt64> {
-            #expect(log.isSilent)
+            #expect(log.awaitsEarlierProposals)
             log.appendChosen(Self.change(sequence))
         }
-        #expect(!log.isSilent)
+        #expect(!log.awaitsEarlierProposals)
         log.appendChosen(Self.change(7))
         // A new watcher begins after the sixth change.
         #expect(log.changes(after: Self.version(6), limit: 10).changes.map(\.record.version) == [Self.version(7)])
@@ -33,22 +33,23 @@ import Testing
 
     /// The case of seed 17980481234 of `swarm`: a record that only its leader has is corrupted there, and repaired with
     /// the older one that all other members have. That must not be reported to watchers.
-    @Test func whatACorruptRecordGaveWayToIsNotTold() throws {
+    @Test func anOlderRecordThatReplacesACorruptOneIsFlaggedAsAVersionDecrease() throws {
         let key = try Key("k")
         var recent = RecentChanges(capacity: 8, newest: .zero)
         recent.record(key, from: nil, to: Self.version(1))
         recent.record(key, from: Self.version(1), to: Self.version(5))
-        #expect(recent.changed(after: Self.version(2)).map(\.hasDecreased) == [false])
+        #expect(recent.changedKeys(after: Self.version(2)).map(\.hasDecreased) == [false])
         // Nothing is recorded when the record is corrupted.
         recent.record(key, from: .zero, to: Self.version(1))
-        #expect(recent.changed(after: Self.version(2)).map(\.hasDecreased) == [true])
+        #expect(recent.changedKeys(after: Self.version(2)).map(\.hasDecreased) == [true])
         recent.record(key, from: Self.version(1), to: Self.version(6))
-        #expect(recent.changed(after: Self.version(2)).map(\.hasDecreased) == [true], "5 was never there for anybody")
-        #expect(recent.changed(after: Self.version(5)).map(\.hasDecreased) == [false])
+        #expect(
+            recent.changedKeys(after: Self.version(2)).map(\.hasDecreased) == [true], "5 was never there for anybody")
+        #expect(recent.changedKeys(after: Self.version(5)).map(\.hasDecreased) == [false])
     }
 
-    @Test func aPageSaysWhetherMoreFollow() {
-        var log = ChangeLog(ballot: Self.ballot, next: 1, proposed: 0, now: 0)
+    @Test func aPageReportsWhetherMoreChangesFollow() {
+        var log = ChangeLog(ballot: Self.ballot, nextSequence: 1, proposed: 0, now: 0)
         for sequence in 1...5 as ClosedRange<UInt64> { log.appendChosen(Self.change(sequence)) }
         let page = log.changes(after: Self.version(1), limit: 2)
         #expect(page.changes.map(\.record.version.sequence) == [2, 3] && !page.areAll)
@@ -57,25 +58,25 @@ import Testing
         #expect(log.changes(after: Self.version(5), limit: 2).areAll)
     }
 
-    @Test(arguments: [1, 4_000]) func theLogIsBoundedAndKnowsWhereItBegins(bytes: Int) {
-        var log = ChangeLog(ballot: Self.ballot, next: 1, proposed: 0, now: 0)
+    @Test(arguments: [1, 4_000]) func theLogIsBoundedAndTracksItsFloor(bytes: Int) {
+        var log = ChangeLog(ballot: Self.ballot, nextSequence: 1, proposed: 0, now: 0)
         for sequence in 1...5_000 as ClosedRange<UInt64> { log.appendChosen(Self.change(sequence, bytes: bytes)) }
-        let kept = log.changes(after: log.floor, limit: .max).changes
+        let kept = log.changes(after: log.startVersion, limit: .max).changes
         #expect(kept.count <= ChangeLog.maximumEntries && kept.count * bytes <= ChangeLog.maximumBytes)
         #expect(kept.count >= min(ChangeLog.maximumEntries, ChangeLog.maximumBytes / (bytes + 8)) / 2)
-        #expect(kept.first?.record.version.sequence == log.floor.sequence + 1)
+        #expect(kept.first?.record.version.sequence == log.startVersion.sequence + 1)
         #expect(kept.last?.record.version.sequence == 5_000)
     }
 
-    @Test func aLongValueIsKeptAsLongAsItIsTheNewest() {
-        var log = ChangeLog(ballot: Self.ballot, next: 1, proposed: 0, now: 0)
+    @Test func anOversizedValueIsKeptWhileItIsTheNewest() {
+        var log = ChangeLog(ballot: Self.ballot, nextSequence: 1, proposed: 0, now: 0)
         log.appendChosen(Self.change(1, bytes: 2 * ChangeLog.maximumBytes))
         #expect(log.changes(after: .zero, limit: 9).changes.count == 1)
         log.appendChosen(Self.change(2))
-        #expect(log.floor == Self.version(1))
+        #expect(log.startVersion == Self.version(1))
     }
 
-    @Test func recentChangesKnowFromWhenOnTheyAreComplete() {
+    @Test func recentChangesTrackTheVersionAfterWhichTheyAreComplete() {
         var recent = RecentChanges(capacity: 4, newest: Self.version(.max))
         #expect(recent.completeAfter == Self.version(.max))
         let next = Ballot(counter: 4, node: NodeID(2))
@@ -84,30 +85,30 @@ import Testing
             recent.record(key(number), from: nil, to: Self.version(number, of: next))
         }
         #expect(recent.completeAfter == Self.version(.max))
-        #expect(recent.changed(after: Self.version(1, of: next)).map(\.key) == [key(2), key(3)])
+        #expect(recent.changedKeys(after: Self.version(1, of: next)).map(\.key) == [key(2), key(3)])
         #expect(recent.hasAllChanges(after: Self.version(1, of: next), under: Ballot(counter: 5, node: NodeID(1))))
         for number in 4...40 as ClosedRange<UInt64> {
             recent.record(key(number), from: nil, to: Self.version(number, of: next))
-            if number == 20 { recent.makeMark(next, digest: PartitionDigest()) }
+            if number == 20 { recent.setMark(next, digest: PartitionDigest()) }
             let complete = recent.completeAfter?.ballot == next ? recent.completeAfter?.sequence ?? 0 : 0
-            #expect(recent.changed(after: Self.version(complete, of: next)).count == Int(number - complete))
+            #expect(recent.changedKeys(after: Self.version(complete, of: next)).count == Int(number - complete))
         }
         #expect((recent.completeAfter ?? .zero) >= Self.version(20, of: next))
     }
 
     /// This node cannot report changes that were chosen and forgotten before it joined.
-    @Test func afterAWipeChangesAreCompleteFromTheNextBallotOn() {
+    @Test func afterAWipeChangesAreCompleteFromTheNextBallot() {
         var recent = RecentChanges(capacity: 4, newest: Self.version(.max))
         recent.wipe()
         #expect(recent.completeAfter == nil)
         let next = Ballot(counter: 4, node: NodeID(2))
-        recent.begin(next)
-        recent.begin(Ballot(counter: 5, node: NodeID(2)))
+        recent.beginBallot(next)
+        recent.beginBallot(Ballot(counter: 5, node: NodeID(2)))
         #expect(recent.completeAfter == Self.version(0, of: next))
     }
 
     /// A later leader's write may have replaced the previous leader's last change, which then left no gap.
-    @Test func theChangesOfOneLeaderCanBeWholeThoseOfTwoCannot() {
+    @Test func changesCanBeKnownCompleteForOneLeaderButNotAcrossTwo() {
         let (next, last) = (Ballot(counter: 4, node: NodeID(2)), Ballot(counter: 5, node: NodeID(1)))
         var recent = RecentChanges(capacity: 8, newest: Self.version(0))
         recent.record(x, from: nil, to: Self.version(1))
@@ -119,11 +120,11 @@ import Testing
 
     /// Other members had the change when this node became leader, and it wrote the key before it had received the
     /// change.
-    @Test func aChangeThatWasNeverStoredHereIsMissing() {
+    @Test func changesAreIncompleteUntilAKnownChangeIsStoredLocally() {
         let next = Ballot(counter: 4, node: NodeID(2))
         var recent = RecentChanges(capacity: 8, newest: Self.version(0))
         recent.record(x, from: nil, to: Self.version(1))
-        recent.learn(Self.version(2), under: next)
+        recent.recordMissedVersion(Self.version(2), under: next)
         #expect(!recent.hasAllChanges(after: Self.version(1), under: next))
         recent.record(x, from: Self.version(1), to: Self.version(2))
         #expect(recent.hasAllChanges(after: Self.version(1), under: next))
@@ -154,7 +155,7 @@ import Testing
 
     private let x = Key(unchecked: Array("x".utf8))
 
-    @Test func aNewLeaderTellsOfEachChangeOfAKey() throws {
+    @Test func aNewLeaderReportsEveryChangeOfAKey() throws {
         let script = Script()
         let position = try begin(script)
         for value in ["1", "2", "3"] { script.ask(.put(x, value)) }
@@ -167,7 +168,7 @@ import Testing
     }
 
     /// The value that replaced the change does not reveal it.
-    @Test func aNewLeaderThatMayHaveMissedAChangeSaysSo() throws {
+    @Test func aNewLeaderThatMayHaveMissedAChangeReportsALoss() throws {
         let script = Script()
         let position = try begin(script)
         script.ask(.put(x, "1"))
@@ -186,7 +187,7 @@ import Testing
     }
 
     /// A replacement in progress may never be chosen. It is not reported, but the change that it replaces is.
-    @Test func whatIsInFlightHidesNothing() throws {
+    @Test func anInFlightWriteDoesNotHideTheChangeThatItReplaces() throws {
         let script = Script()
         let position = try begin(script)
         script.ask(.put(x, "one"))
@@ -203,7 +204,7 @@ import Testing
 
     // MARK: - Versions that no leader assigned
 
-    @Test func aVersionOfALeaderThatNeverWasIsLost() throws {
+    @Test func aPositionFromANonexistentLeaderIsReportedAsLost() throws {
         let script = Script()
         let position = try begin(script)
         let unknown = Version(ballot: Ballot(counter: position.ballot.counter + 9, node: NodeID(2)), sequence: 5)
@@ -214,7 +215,7 @@ import Testing
     }
 
     /// A deposed leader must not treat its successor's versions as invented.
-    @Test func aLeaderThatNobodyFollowsDoubtsItself() throws {
+    @Test func aLeaderWithoutFollowersDoesNotReportANewerPositionAsLost() throws {
         let script = Script()
         let position = try begin(script)
         let later = Version(ballot: Ballot(counter: position.ballot.counter + 1, node: NodeID(2)), sequence: 5)
@@ -226,7 +227,7 @@ import Testing
         #expect(try changes(script, after: later) == .notLeading)
     }
 
-    @Test func aNumberThatTheLeaderHasNotReachedIsLost() throws {
+    @Test func aPositionBeyondTheLeadersSequenceIsReportedAsLost() throws {
         let script = Script()
         let position = try begin(script)
         script.ask(.put(x, "1"))

@@ -22,7 +22,7 @@ import Testing
         try await body(directory, texts)
     }
 
-    @Test func `a token gives its rights, as bearer and as a password`() async throws {
+    @Test func `a token grants its permissions as a bearer token and as a password`() async throws {
         try await Self.withTokens([("app", .write, "jobs/"), ("admin", .admin, nil)]) { directory, texts in
             let access = try AccessControl(path: directory.tokens)
             let (app, admin) = (try #require(texts["app"]), try #require(texts["admin"]))
@@ -37,34 +37,40 @@ import Testing
         }
     }
 
-    @Test func `without a right token there is no grant`() async throws {
+    @Test func `a missing or invalid token is rejected`() async throws {
         try await Self.withTokens([("app", .write, nil), ("admin", .admin, nil)]) { directory, texts in
             let access = try AccessControl(path: directory.tokens)
             let app = try #require(texts["app"])
             let others = ["Digest ", "Bearers ", "Beare ", " Bearer ", "Bearer\t", "Basic "].map { $0 + app }
             for field in [nil, "", "Bearer ", "Bearer", "Basic !", "Basic YQ==", "Basic /zph"] + others {
-                #expect(throws: AccessControl.Refusal.missing) { try access.grant(authorization: field) }
+                #expect(throws: AccessControl.AuthenticationError.missing) { try access.grant(authorization: field) }
             }
             let secret = app.dropFirst("app".count)
             for token in [app + "0", String(app.dropLast()), "admin\(secret)", "nobody\(secret)", "app", "."] {
-                #expect(throws: AccessControl.Refusal.wrong) { try access.grant(authorization: "Bearer \(token)") }
+                #expect(throws: AccessControl.AuthenticationError.invalid) {
+                    try access.grant(authorization: "Bearer \(token)")
+                }
                 #expect(access.grantIfValid(authorization: "Bearer \(token)") == nil)
             }
             // After many failures, responses no longer reveal whether a token was wrong. Valid tokens keep working.
             for _ in 0..<200 {
-                #expect(throws: AccessControl.Refusal.self) { try access.grant(authorization: "Bearer nobody.0") }
+                #expect(throws: AccessControl.AuthenticationError.self) {
+                    try access.grant(authorization: "Bearer nobody.0")
+                }
             }
-            #expect(throws: AccessControl.Refusal.flood) { try access.grant(authorization: "Bearer nobody.0") }
+            #expect(throws: AccessControl.AuthenticationError.tooManyFailures) {
+                try access.grant(authorization: "Bearer nobody.0")
+            }
             #expect(try access.grant(authorization: "Bearer \(app)").name == "app")
         }
     }
 
-    @Test func `a changed file is taken over, a broken one is not`() async throws {
+    @Test func `a changed token file is reloaded, and a malformed one is ignored`() async throws {
         try await Self.withTokens([("old", .read, nil)]) { directory, texts in
             let access = try AccessControl(path: directory.tokens)
             let old = try #require(texts["old"])
             let following = Task {
-                await access.follow(logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+                await access.watchTokenFile(logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
             }
             defer { following.cancel() }
             let new = AccessToken(name: "new")
@@ -79,7 +85,7 @@ import Testing
         }
     }
 
-    @Test func `the file holds no secret, and is its owner's`() async throws {
+    @Test func `the token file contains no secret and is accessible only to its owner`() async throws {
         try await Self.withTokens([("app", .write, "jobs/")]) { directory, texts in
             let text = try String(contentsOfFile: directory.tokens, encoding: .utf8)
             let secret = try #require(texts["app"]).dropFirst("app.".count)
@@ -96,7 +102,7 @@ import Testing
         (#"{"tokens":[{"name":"A","sha256":"00","rights":"read"}]}"#, "1 to 63 characters"),
         (#"{"tokens":[{"name":"a","sha256":"00","rights":"all"}]}"#, "rights"),
         (#"{"tokens":[{"name":"a","sha256":"HASH","rights":"admin","prefix":"b"}]}"#, "prefix"),
-    ]) func `what is wrong in the file is named`(text: String, problem: String) throws {
+    ]) func `the error for an invalid token file names the problem`(text: String, problem: String) throws {
         let path = NSTemporaryDirectory() + "kv-tokens-\(UUID())"
         defer { unlink(path) }
         try Data(text.replacing("HASH", with: String(repeating: "0a", count: 32)).utf8).write(

@@ -12,9 +12,9 @@ import Testing
                     outcome: "ok"))
         }
         var numbers: [Int] = []
-        while let batch = trail.batch {
+        while let batch = trail.nextBatch {
             numbers += batch.map { Int($0.id)! }
-            trail.confirm(batch)
+            trail.removeDelivered(batch)
         }
         return numbers
     }

@@ -14,12 +14,12 @@ import Testing
         try body(directory)
     }
 
-    @Test func `certificates are made once, and anew when asked for`() throws {
+    @Test func `certificates are created once and regenerated on request`() throws {
         try Self.withDirectory { (directory: SecurityDirectory) throws in
             let member = SecurityDirectory.Member(name: "worker1", hosts: ["kv.example.com", "127.0.0.1", "::1"])
             #expect(try directory.makeCertificate(member))
             let certificates = try ClusterCertificates(directory: directory.path, name: "worker1")
-            #expect(certificates.end > Date(timeIntervalSinceNow: 700 * 24 * 3_600))
+            #expect(certificates.expiresAt > Date(timeIntervalSinceNow: 700 * 24 * 3_600))
             #expect(try !directory.makeCertificate(member))
             #expect(try directory.makeCertificate(member, renewing: true))
             // Nothing is left over, and the CA is still the first one.
@@ -32,7 +32,7 @@ import Testing
     }
 
     private static func start(of name: String, in directory: SecurityDirectory) throws -> Int {
-        try ClusterCertificates.certificates("\(directory.path)/\(name).crt")[0].notValidBefore
+        try ClusterCertificates.loadCertificates("\(directory.path)/\(name).crt")[0].notValidBefore
     }
 
     /// Replaces the certificate of worker1 with one that is valid for a day, from this many seconds after now.
@@ -44,7 +44,7 @@ import Testing
         let order = OpenSSL.CertificateSpec(
             subject: ["CN = worker1"],
             extensions: [
-                "extendedKeyUsage = \(usage)", "subjectAltName = URI:\(ClusterCertificates.identity(process))",
+                "extendedKeyUsage = \(usage)", "subjectAltName = URI:\(ClusterCertificates.identityURI(process))",
             ],
             validity: start...start + 86_400)
         try OpenSSL(directory: directory.path).issue(order, as: "worker1", isSelfSigned: isSelfSigned)
@@ -92,7 +92,7 @@ import Testing
         }
     }
 
-    @Test func `a process that started with rejected files takes any others`() throws {
+    @Test func `a process that started with a certificate that peers reject loads any replacement`() throws {
         try Self.withDirectory { (directory: SecurityDirectory) throws in
             try Self.issue(in: directory, isSelfSigned: true)
             let certificates = try ClusterCertificates(directory: directory.path, name: "worker1")
@@ -102,7 +102,7 @@ import Testing
         }
     }
 
-    @Test func `a certificate covers its addresses in any form, and one label for a wildcard`() throws {
+    @Test func `a certificate covers its addresses in any notation, and a wildcard matches one label`() throws {
         try Self.withDirectory { (directory: SecurityDirectory) throws in
             let hosts = ["DB1.example.com", "*.pods.example.com", "10.0.0.1", "fd00::1"]
             #expect(try directory.makeCertificate(.init(name: "worker1", hosts: hosts)))
@@ -127,8 +127,8 @@ import Testing
     @Test func `a host name adds no identity to a certificate that has one`() throws {
         try Self.withDirectory { (directory: SecurityDirectory) throws in
             #expect(try directory.makeCertificate(.init(name: "worker1", hosts: ["worker2.process.kv.invalid"])))
-            let certificate = try ClusterCertificates.certificates(directory.path + "/worker1.crt")[0]
-            #expect(ClusterCertificates.processes(in: certificate) == ["worker1"])
+            let certificate = try ClusterCertificates.loadCertificates(directory.path + "/worker1.crt")[0]
+            #expect(ClusterCertificates.processNames(in: certificate) == ["worker1"])
         }
     }
 
@@ -137,14 +137,14 @@ import Testing
             #expect(try directory.makeCertificate(.init(name: "worker1", hosts: ["localhost"])))
             let (key, owner) = (directory.path + "/worker1.key", geteuid() == 0 ? 12_345 : geteuid())
             #expect(chown(key, owner, getegid()) == 0 && chmod(key, 0o660) == 0 && chmod(directory.path, 0o2770) == 0)
-            #expect(try SecretFile.check(key, user: owner) == nil)
+            #expect(try SecretFile.checkKeyPermissions(key, user: owner) == nil)
             #expect(chmod(key, 0o664) == 0)
-            #expect(throws: SecurityError.self) { try SecretFile.check(key, user: owner) }
+            #expect(throws: SecurityError.self) { try SecretFile.checkKeyPermissions(key, user: owner) }
         }
     }
 
     /// The owners and modes that Compose and Kubernetes give to secrets.
-    @Test func `a key is taken as containers have it, and refused when its own user left it open`() throws {
+    @Test func `a key with container permissions is accepted, but one its owner exposed is rejected`() throws {
         try Self.withDirectory { (directory: SecurityDirectory) throws in
             #expect(try directory.makeCertificate(.init(name: "worker1", hosts: ["localhost"])))
             let key = directory.path + "/worker1.key"
@@ -152,13 +152,13 @@ import Testing
             #expect(chown(key, owner, getegid()) == 0)
             for mode in [0o600, 0o400] {
                 #expect(chmod(key, mode_t(mode)) == 0)
-                #expect(try SecretFile.check(key, user: owner) == nil)
+                #expect(try SecretFile.checkKeyPermissions(key, user: owner) == nil)
             }
             for mode in [0o640, 0o644] {
                 #expect(chmod(key, mode_t(mode)) == 0)
-                let open = #expect(throws: SecurityError.self) { try SecretFile.check(key, user: owner) }
+                let open = #expect(throws: SecurityError.self) { try SecretFile.checkKeyPermissions(key, user: owner) }
                 #expect(open?.path == key && open?.problem.contains("chmod 600") == true)
-                let remark = try SecretFile.check(key, user: owner + 1)
+                let remark = try SecretFile.checkKeyPermissions(key, user: owner + 1)
                 #expect((remark != nil) == (mode == 0o644), "everybody may read it")
             }
             let missing = #expect(throws: SecurityError.self) {
@@ -168,7 +168,7 @@ import Testing
         }
     }
 
-    @Test(.timeLimit(.minutes(1))) func `a renewed certificate is taken over while the process runs`() async throws {
+    @Test(.timeLimit(.minutes(1))) func `a renewed certificate is reloaded while the process runs`() async throws {
         let directory = SecurityDirectory(path: NSTemporaryDirectory() + "kv-certificates-\(UUID())")
         try directory.create()
         defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: directory.path) } }
@@ -177,7 +177,7 @@ import Testing
         #expect(try directory.makeCertificate(member))
         let certificates = try ClusterCertificates(directory: directory.path, name: "worker1")
         let following = Task {
-            await certificates.follow(logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+            await certificates.watchFiles(logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         }
         defer { following.cancel() }
         #expect(certificates.renewedClient == nil)

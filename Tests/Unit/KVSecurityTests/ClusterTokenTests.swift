@@ -39,20 +39,20 @@ import Testing
         let (wide, edited) = (TokenLedger(tokens: [entry.token]), TokenLedger(tokens: [narrow]))
         #expect(wide.merging(edited) == edited && edited.merging(wide) == edited)
         let revoked = wide.revoking("app")
-        #expect(revoked.tokens.isEmpty && revoked.size < wide.size)
+        #expect(revoked.tokens.isEmpty && revoked.encodedBytes < wide.encodedBytes)
         #expect(revoked.merging(edited) == revoked && edited.merging(revoked) == revoked)
     }
 
-    @Test func aRevocationOutlastsARestartAndAnOutdatedController() throws {
+    @Test func aRevocationSurvivesARestartAndAnOutdatedController() throws {
         let access = try start()
         access.receive(TokenLedger(revoked: [entry.token.fingerprint]))
-        #expect(rights(access) == nil && !access.report.saved)
+        #expect(rights(access) == nil && !access.tokenReport.saved)
         access.saveClusterTokens(logger: logger)
-        #expect(access.report.saved)
+        #expect(access.tokenReport.saved)
         let restarted = try start()
         restarted.receive(TokenLedger(tokens: [entry.token]))
         #expect(rights(restarted) == nil)
-        #expect(restarted.report.ledger?.revoked == [entry.token.fingerprint])
+        #expect(restarted.tokenReport.ledger?.revoked == [entry.token.fingerprint])
     }
 
     @Test(arguments: [false, true]) func deletingAnEntryIsPermanentOnceTokensAreShared(isShared: Bool) throws {
@@ -80,15 +80,15 @@ import Testing
         let ledger = TokenLedger(tokens: [added], revoked: [entry.token.fingerprint, "unknown"])
         access.applyRevocations(of: ledger, isVerified: true)
         #expect(rights(access) == nil)
-        #expect(access.report.digest == TokenLedger(revoked: [entry.token.fingerprint]).digest)
+        #expect(access.tokenReport.digest == TokenLedger(revoked: [entry.token.fingerprint]).digest)
     }
 
     @Test(arguments: [false, true]) func anUnverifiedRevocationStaysInMemory(isConfirmed: Bool) throws {
         let (access, ledger) = (try start(), TokenLedger(revoked: [entry.token.fingerprint]))
         access.receive(TokenLedger())
-        let report = access.report
+        let report = access.tokenReport
         access.applyRevocations(of: ledger, isVerified: false)
-        #expect(rights(access) == nil && access.report == report)
+        #expect(rights(access) == nil && access.tokenReport == report)
         access.saveClusterTokens(logger: logger)
         #expect(rights(try start()) == .write)
         if isConfirmed { access.applyRevocations(of: ledger, isVerified: true) }
@@ -101,10 +101,10 @@ import Testing
         try FileManager.default.removeItem(atPath: directory.path + "/.kv")
         access.receive(TokenLedger(revoked: [entry.token.fingerprint]))
         access.saveClusterTokens(logger: logger)
-        #expect(rights(access) == nil && !access.report.saved)
+        #expect(rights(access) == nil && !access.tokenReport.saved)
         try SecurityDirectory(path: directory.path + "/.kv").create()
         access.saveClusterTokens(logger: logger)
-        #expect(access.report.saved)
+        #expect(access.tokenReport.saved)
         try directory.write("{", to: ".kv/cluster-tokens.json")
         #expect(throws: SecurityError.self) { try self.start() }
     }

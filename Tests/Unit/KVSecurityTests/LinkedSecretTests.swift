@@ -6,7 +6,7 @@ import Testing
 
 /// Kubernetes links each file of a secret into a directory, which it replaces as a whole when the secret changes.
 @Suite struct LinkedSecretTests {
-    @Test(.timeLimit(.minutes(1))) func `tokens count and stop counting when the link is swapped`() async throws {
+    @Test(.timeLimit(.minutes(1))) func `tokens become valid or invalid when the symlink is swapped`() async throws {
         let directory = NSTemporaryDirectory() + "kv-linked-\(UUID())"
         let files = FileManager.default
         defer { #expect(throws: Never.self) { try files.removeItem(atPath: directory) } }
@@ -24,7 +24,9 @@ import Testing
         try link("old")
         try files.createSymbolicLink(atPath: "\(directory)/tokens.json", withDestinationPath: "data/tokens.json")
         let access = try AccessControl(path: "\(directory)/tokens.json")
-        let following = Task { await access.follow(logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }) }
+        let following = Task {
+            await access.watchTokenFile(logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+        }
         defer { following.cancel() }
         let field = "Bearer \(token.text)"
         #expect(access.grantIfValid(authorization: field) == nil)

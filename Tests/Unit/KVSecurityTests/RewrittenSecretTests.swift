@@ -21,14 +21,14 @@ import Testing
                 _ = try directory.makeCertificate(.init(name: "worker1", hosts: ["localhost"]), renewing: true)
             }
             try write()
-            #expect(try SecretFile.inspect(directory.tokens).st_mode & 0o777 == 0o600)
+            #expect(try SecretFile.requireReadable(directory.tokens).st_mode & 0o777 == 0o600)
             let path = "\(directory.path)/\(name)"
             let owner: uid_t = geteuid() == 0 ? 12_345 : geteuid()
             let group: gid_t = geteuid() == 0 ? 23_456 : getegid()
             #expect(chown(path, owner, group) == 0)
             #expect(chmod(path, 0o640) == 0)
             try write()
-            let file = try SecretFile.inspect(path)
+            let file = try SecretFile.requireReadable(path)
             #expect(file.st_uid == owner && file.st_gid == group)
             #expect(file.st_mode & 0o777 == 0o640)
         }

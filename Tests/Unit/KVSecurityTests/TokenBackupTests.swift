@@ -8,14 +8,14 @@ import Testing
         TokenFile.Entry(AccessToken(name: name), name: name, rights: .admin, prefix: nil)
     }
 
-    @Test func `a file keeps the revocations of both sides, and one token per name`() {
+    @Test func `restoring a backup merges the revocations and keeps one token per name`() {
         let (first, app, leaked, own, twin) = (
             entry("first"), entry("app"), entry("leaked"), entry("own"), entry("own")
         )
         var file = TokenFile([first, leaked, own])
         #expect(file.remove("leaked") == true)
         let backup = TokenLedger(tokens: [app, leaked, twin].map(\.token), revoked: [first.token.fingerprint])
-        let skipped = file.restore(backup, known: file.ledger)
+        let skipped = file.restore(backup, existing: file.ledger)
         #expect(skipped == ["own"])
         #expect(file.entries.map(\.token) == [own.token, app.token])
         #expect(Set(file.revoked) == [first.token.fingerprint, leaked.token.fingerprint])

@@ -10,13 +10,13 @@ import Testing
         BackendReplacement.obstacle(in: ServerResponse(status: status, body: Array(body.utf8), headers: [:]))
     }
 
-    @Test func `the controller decides`() {
+    @Test func `the controller decides whether the old data can be discarded`() {
         #expect(obstacle(200, #"{"dispensable":true}"#) == nil)
         #expect(obstacle(200, #"{"dispensable":false,"reason":"b lags behind"}"#) == "b lags behind")
         #expect(obstacle(200, #"{"dispensable":false}"#) != nil)
     }
 
-    @Test func `whoever can't tell keeps the data where it is`() {
+    @Test func `the data is kept if the controller returns an error or an invalid response`() {
         let unknown = #"{"title":"Not Found","code":"unknown_path"}"#
         #expect(obstacle(404, unknown)?.contains("older release") == true)
         #expect(
@@ -48,19 +48,19 @@ import Testing
         return (told, asked)
     }
 
-    @Test func `the data is given up once nothing was in the way for long enough`() async throws {
+    @Test func `the data is discarded after a long enough period without an obstacle`() async throws {
         let result = try await wait([], proof: .seconds(3))
         #expect(result.told == [])
         #expect(result.asked == 5, "more than three seconds lie between the first and the fifth")
     }
 
-    @Test func `a reason is told once, and time begins anew behind it`() async throws {
+    @Test func `each obstacle is reported once and restarts the waiting period`() async throws {
         let result = try await wait(["x", "x", nil, nil, "y", nil, nil], proof: .seconds(3))
         #expect(result.told == ["x", "y"])
         #expect(result.asked == 10)
     }
 
-    @Test func `without an end to the obstacle the wait has none`() async {
+    @Test func `the wait continues as long as the obstacle persists`() async {
         let responses = [String?](repeating: "x", count: 200)
         await #expect(throws: CancellationError.self) { try await wait(responses, proof: .zero) }
     }

@@ -69,7 +69,7 @@ import Testing
             path: setup.configuration.path, backendType: previous?.type ?? setup.configuration.type)
         defer { directory.release() }
         let changer = try await setup.open(in: directory, previous: previous, isController: true) { _ in ["note"] }
-        changer.finishNow()
+        changer.attemptChange()
         #expect(mayFail || changer.change?.error == nil, "\(changer.change?.error ?? "")")
         try body(changer)
         try changer.backend.close()
@@ -147,7 +147,7 @@ import Testing
     }
 
     @Test(arguments: [("lmdb", "file", "notes.txt"), ("sqlite", "lmdb", "data.mdb")])
-    func `a file in the new backend's way stops the change before the first copy`(
+    func `a file that conflicts with the new backend stops the change before the first copy`(
         old: String, new: String, name: String
     )
         async throws
@@ -168,7 +168,7 @@ import Testing
         BackendRegistry.standard.map { $0.type == "sqlite" ? $0.withFiles(.unknown) : $0 }
     }
 
-    @Test func `a file that is noticed only before the second copy leaves a directory that opens`() async throws {
+    @Test func `a conflicting file detected only before the second copy leaves a usable directory`() async throws {
         let directory = try TestDirectory(in: TestDirectory.buildDirectory)
         try await run(setup(directory.path, "sqlite", factories: opaque), fill)
         try Data("mine".utf8).write(to: URL(filePath: "\(directory.path)/notes.txt"))
@@ -199,7 +199,7 @@ import Testing
         try await run(setup(directory.path, "lmdb"), check)
     }
 
-    @Test func `the data directory never holds a part of the records`() async throws {
+    @Test func `the data directory never holds a partial set of records`() async throws {
         let directory = try TestDirectory(in: TestDirectory.buildDirectory)
         try await run(setup(directory.path, "sqlite"), fill)
         let path = DataDirectory.canonicalPath(of: directory.path)
@@ -255,7 +255,7 @@ import Testing
     }
 
     @Test(arguments: [("plugin:page", "page"), ("lmdb", "lmdb")])
-    func `a plugin has its own name`(marker: String, name: String) {
+    func `a plugin backend's name is its marker without the plugin prefix`(marker: String, name: String) {
         #expect(BackendSetup.Selection(type: "any", options: [:], marker: marker).name == name)
     }
 }

@@ -51,7 +51,7 @@ import Testing
         }
     }
 
-    @Test func `a backend that is refused is closed and leaves nothing behind`() throws {
+    @Test func `a rejected backend is closed and leaves nothing behind`() throws {
         try withDirectory { directory, _ in
             let error = #expect(throws: StorageError.self) {
                 try BackendTrial.run(in: directory, open: open) { _ throws(StorageError) in
@@ -62,7 +62,7 @@ import Testing
         }
     }
 
-    @Test func `a directory that can not be made is told of as the storage's trouble`() {
+    @Test func `a directory that cannot be created is reported as a storage IO error`() {
         let error = #expect(throws: StorageError.self) {
             try BackendTrial.run(in: "/nonexistent/folder", open: open) { _ throws(StorageError) in }
         }

@@ -5,9 +5,9 @@ import Testing
 @testable import KVServer
 
 @Suite struct ControllerLinkTests {
-    @Test func `a controller that is away is said in plain words`() {
-        let refused = IOError(errnoCode: ECONNREFUSED, reason: "connect")
-        #expect(ControllerLinkError.reason(of: refused) == "connection refused")
+    @Test func `a failure to reach the controller is described in plain language`() {
+        let connectionRefused = IOError(errnoCode: ECONNREFUSED, reason: "connect")
+        #expect(ControllerLinkError.reason(of: connectionRefused) == "connection refused")
         #expect(ControllerLinkError.reason(of: ChannelError.connectTimeout(.seconds(1))) == "the connection timed out")
         #expect(ControllerLinkError.reason(of: ChannelError.eof) == "the connection was lost")
         struct Inner: Error {}

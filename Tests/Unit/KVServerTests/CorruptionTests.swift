@@ -33,7 +33,7 @@ private func monitored(in path: String) throws -> MonitoredBackend {
 }
 
 @Suite struct CorruptionTests {
-    @Test func `a corrupt scan is a finding, a corrupt record or an IO error is not`() throws {
+    @Test func `a corrupt scan marks the backend as corrupt, but a corrupt record or IO error does not`() throws {
         let (backend, key) = (try monitored(in: directory(UUID().uuidString)), try Key("key"))
         #expect(throws: StorageError.self) { try backend.read(PartitionID(0), key) }
         #expect(throws: StorageError.self) { try backend.statistics() }
@@ -52,7 +52,7 @@ private func monitored(in path: String) throws -> MonitoredBackend {
         try DataDirectory(path: path, backendType: "file").release()
         for count in 1...MonitoredBackend.maximumCrashes {
             await #expect(processExitsWith: .failure) { try monitored(in: directory("\(getppid())")).apply([]) }
-            try #require(try CorruptionMarker(dataDirectory: path).crashes() == count)
+            try #require(try CorruptionMarker(dataDirectory: path).crashCount() == count)
         }
         let error = #expect(throws: StorageError.self) { try monitored(in: path).apply([]) }
         #expect(error?.code == .damaged)

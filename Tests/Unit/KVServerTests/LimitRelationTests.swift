@@ -14,7 +14,7 @@ import Testing
 
 /// Limits in different modules that depend on each other. Raising one must not silently break a bound.
 @Suite struct LimitRelationTests {
-    private let inFlight = MachineSettings().transactionBytes
+    private let inFlight = MachineSettings().maximumTransactionBytes
 
     private func nodes(limits: String = "{}", redis: String = "[]") throws -> [NodeConfiguration] {
         let text = """
@@ -30,7 +30,7 @@ import Testing
     }
 
     /// The part of the reserve that remains after the eighth for deletes.
-    private func bytesForValues(_ nodes: [NodeConfiguration]) -> Int { Reserves(nodes).journal / 8 * 7 }
+    private func bytesForValues(_ nodes: [NodeConfiguration]) -> Int { Reserves(nodes).journalBytes / 8 * 7 }
 
     @Test(arguments: [1 << 10, 1 << 16, 1 << 20, 8 << 20, 64 << 20])
     func `the journal's reserve finishes any write that another node accepts`(valueBytes: Int) throws {
@@ -44,9 +44,9 @@ import Testing
         let withRedis = try nodes(redis: #"[{"listen": "127.0.0.1:6379"}]"#)
         #expect(
             bytesForValues(withRedis) >= 2
-                * max(inFlight + CommandLimits.transactionBytes, 3 * ValueLimits.standard.redis))
-        #expect(try Reserves(nodes()).largestJournal == Reserves(withRedis).journal)
-        #expect(ValueLimits.standard.redis <= CommandLimits.maximumValueBytes)
+                * max(inFlight + CommandLimits.transactionBytes, 3 * ValueLimits.defaults.redis))
+        #expect(try Reserves(nodes()).maximumJournalBytes == Reserves(withRedis).journalBytes)
+        #expect(ValueLimits.defaults.redis <= CommandLimits.maximumValueBytes)
         #expect(LargeCommitLimits().stepBytes + CommandLimits.maximumValueBytes <= CommandLimits.transactionBytes)
         #expect(CommandLimits.maximumValueBytes < CommandLimits().storedReplyBytes)
     }
@@ -57,10 +57,12 @@ import Testing
         let nodes = try nodes(redis: hasRedis ? #"[{"listen": "127.0.0.1:6379"}]"# : "[]")
         let (volume, limits) = (UInt64(mebibytes << 20), nodes[1].limits)
         let journal = Reserves(nodes).journalLengths(volume: volume).lowerBound
-        let ballast = Reserves.ballastFiles(volume: volume, unit: Reserves.standardUnit) * Reserves.standardUnit
+        let ballast =
+            Reserves.ballastFileCount(volume: volume, unit: Reserves.defaultUnitBytes) * Reserves.defaultUnitBytes
         let disk = Int(
-            Degradation.resumingBytes(reserve: Reserves.disk(configured: limits.diskReserveBytes, volume: volume)))
-        #expect(journal == Reserves(nodes).journal)
+            Degradation.freeBytesToResumeWrites(
+                reserve: Reserves.diskReserveBytes(configured: limits.diskReserveBytes, volume: volume)))
+        #expect(journal == Reserves(nodes).journalBytes)
         // The reserve is created only while there is space for two.
         #expect(ballast + disk + 2 * limits.journalSegmentBytes + 2 * journal <= Int(volume))
     }
@@ -68,20 +70,23 @@ import Testing
     @Test func `only the default disk reserve shrinks with the volume`() {
         let standard = DiskReserve.defaultBytes
         let volumes: [UInt64] = [0, 256 << 20, 1 << 30, 1 << 40]
-        #expect(volumes.map { Reserves.disk(configured: standard, volume: $0) >> 20 } == [128, 32, 128, 128])
-        #expect(Reserves.disk(configured: 100 << 20, volume: 256 << 20) == 100 << 20)
+        #expect(
+            volumes.map { Reserves.diskReserveBytes(configured: standard, volume: $0) >> 20 } == [128, 32, 128, 128])
+        #expect(Reserves.diskReserveBytes(configured: 100 << 20, volume: 256 << 20) == 100 << 20)
     }
 
     @Test func `the smallest memory budget holds the largest Redis request`() {
         func bytes(listeners: Int, databases: Int) -> Int {
-            MemoryPlan.Demand(overlayBytes: 0, httpPorts: 0, redisListeners: listeners, redisDatabases: databases)
+            MemoryPlan.Components(overlayBytes: 0, httpPorts: 0, redisListeners: listeners, redisDatabases: databases)
                 .minimumBytes
         }
-        let request = max(ListenerLimits.requestBytes, ListenerLimits.queuedBytes) + ListenerLimits.watchedBytes
+        let request =
+            max(ListenerLimits.maximumRequestBytes, ListenerLimits.maximumQueuedBytes)
+            + ListenerLimits.maximumWatchedBytes
         #expect(bytes(listeners: 0, databases: 1) >= CommandLimits().memoryBytes + LuaEngine.Limits().memoryBytes)
         #expect(bytes(listeners: 1, databases: 0) >= max(request, CommandLimits.replyBytes))
         #expect(MessagePart.maximumCount * MessagePart.maximumBytes >= request + ListenerLimits.readAheadBytes)
-        #expect(LargeCommitLimits().bytes >= ListenerLimits.requestBytes)
-        #expect(LargeCommitLimits().records >= ListenerLimits.queuedCommands)
+        #expect(LargeCommitLimits().requestBytes >= ListenerLimits.maximumRequestBytes)
+        #expect(LargeCommitLimits().requestRecords >= ListenerLimits.maximumQueuedCommands)
     }
 }

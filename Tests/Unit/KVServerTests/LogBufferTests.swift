@@ -4,11 +4,11 @@ import Testing
 
 @Suite struct LogBufferTests {
     /// Every sequence of six lines. A line's bytes are its position.
-    @Test func `it keeps its limit and the order, counts every loss, and drops audit records last`() {
+    @Test func `the buffer keeps its limit and order, counts dropped lines, and drops audit lines last`() {
         let kinds = [(1, false), (4, false), (2, true), (5, true)]
         for choice in 0..<1 << 12 {
             let lines = (0..<6).map { kinds[choice >> (2 * $0) & 3] }
-            var (buffer, dropped) = (LogBuffer(capacity: 10), 0)
+            var (buffer, dropped) = (LogBuffer(capacityBytes: 10), 0)
             var (auditBytes, fitting) = (0, [Int]())
             for (index, (length, isAudit)) in lines.enumerated() {
                 dropped += buffer.append([UInt8](repeating: UInt8(index), count: length), isAudit: isAudit)

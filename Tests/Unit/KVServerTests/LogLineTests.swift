@@ -11,24 +11,24 @@ import Testing
             fields: fields.map { (name: $0.0, value: $0.1) })
     }
 
-    @Test func `text shows time, level, message and fields, quoting what holds spaces`() {
+    @Test func `the text format shows time, level, message and fields, and quotes values with spaces`() {
         #expect(
             line([("kv.node", "worker1"), ("error", "no \"space\" left")]).text
                 == "2026-01-31T12:34:56.789Z WARNING the disk is full kv.node=worker1 error=\"no \\\"space\\\" left\"")
         #expect(line([("path", #""a\"#)]).text.hasSuffix(#" path="\"a\\""#))
     }
 
-    @Test func `control characters of a field can't begin a line of their own`() {
+    @Test func `control characters in a field cannot start a new line`() {
         #expect(!line([("error", "a\nb\u{1B}[2J")]).text.contains { $0 == "\n" || $0 == "\u{1B}" })
     }
 
-    @Test func `json is one object that keeps its own members`() {
+    @Test func `the JSON format is one object whose standard fields cannot be overridden`() {
         #expect(
             line([("level", "critical"), ("path", "a\"b")]).json
                 == #"{"time":"2026-01-31T12:34:56.789Z","level":"warning","message":"the disk is full","path":"a\"b"}"#)
     }
 
-    @Test func `the level of a line is found in both forms`() {
+    @Test func `the level of a line is parsed from both formats`() {
         #expect(LogLine.level(of: line().text) == .warning)
         #expect(LogLine.level(of: line([("a", "b")]).json) == .warning)
     }
@@ -39,7 +39,7 @@ import Testing
     }
 
     @Test func `times are written with leading zeros`() {
-        #expect(ControllerClock.text(ofWall: 7) == "1970-01-01T00:00:00.007Z")
-        #expect(ControllerClock.text(ofWall: 1_769_862_896_789) == "2026-01-31T12:34:56.789Z")
+        #expect(ControllerClock.iso8601Text(ofWallMilliseconds: 7) == "1970-01-01T00:00:00.007Z")
+        #expect(ControllerClock.iso8601Text(ofWallMilliseconds: 1_769_862_896_789) == "2026-01-31T12:34:56.789Z")
     }
 }

@@ -10,10 +10,16 @@ import Testing
         ResourceBudget(.controller, memoryBytes: memoryBytes, sharesProcess: sharesProcess, machine: (1 << 30, 1_024))
     }
 
-    @Test func `a guest plans with a part of the machine`() {
+    @Test func `a node that shares its process budgets only part of the machine's resources`() {
         let (owner, guest) = (budget(sharesProcess: false), budget(sharesProcess: true))
-        #expect([owner.memory.totalBytes, owner.connections, owner.redisConnections] == [512 << 20, 512, 256])
-        #expect([guest.memory.totalBytes, guest.connections, guest.redisConnections] == [128 << 20, 256, 128])
+        #expect(
+            [owner.memory.totalBytes, owner.maximumHTTPConnections, owner.maximumRedisConnections] == [
+                512 << 20, 512, 256,
+            ])
+        #expect(
+            [guest.memory.totalBytes, guest.maximumHTTPConnections, guest.maximumRedisConnections] == [
+                128 << 20, 256, 128,
+            ])
     }
 
     @Test(arguments: [
@@ -21,11 +27,11 @@ import Testing
     ])
     func `watches fit the machine and leave most connections to other requests`(bytes: Int, files: Int, expected: Int) {
         let budget = ResourceBudget(.controller, memoryBytes: nil, sharesProcess: false, machine: (bytes, files))
-        let watches = budget.watches(configured: 32_768)
+        let watches = budget.maximumWatches(configured: 32_768)
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         let connections = budget.httpLimits(keepAlive: .zero, watches: watches, logger: logger).maximumConnections
-        #expect(watches == expected && budget.watches(configured: 4_096) == 4_096)
-        #expect(connections - watches >= budget.connections * 3 / 4 && connections <= files - 512)
+        #expect(watches == expected && budget.maximumWatches(configured: 4_096) == 4_096)
+        #expect(connections - watches >= budget.maximumHTTPConnections * 3 / 4 && connections <= files - 512)
     }
 
     @Test func `configured memory is not divided`() {

@@ -4,7 +4,7 @@ import Testing
 @testable import KVServer
 
 @Suite struct RolloutGateTests {
-    private let gate = RolloutGate(next: "kv-0", heartbeat: .seconds(1))
+    private let gate = RolloutGate(nextNode: "kv-0", heartbeatInterval: .seconds(1))
     private let start = ContinuousClock.now
 
     private func reply(
@@ -12,10 +12,10 @@ import Testing
     ) {
         var reply = HeartbeatReply(verdict: verdict, cluster: 1, node: NodeID(node))
         reply.rollout = Rollout.Status(obstacle: obstacle)
-        gate.note(reply, at: start + .seconds(seconds))
+        gate.update(reply, at: start + .seconds(seconds))
     }
 
-    @Test func `it opens after two heartbeat intervals without an obstacle, and stays open until a removal`() {
+    @Test func `the gate opens after two obstacle-free heartbeat intervals, and stays open until removal`() {
         reply(at: 0)
         reply(at: 1, obstacle: "lagging")
         #expect(gate.obstacle == "lagging")
@@ -23,14 +23,14 @@ import Testing
         #expect(gate.obstacle != nil)
         reply(at: 4)
         #expect(gate.obstacle == nil)
-        gate.note(HeartbeatReply(verdict: .welcome, cluster: 1, node: NodeID(1)), at: start + .seconds(5))
+        gate.update(HeartbeatReply(verdict: .welcome, cluster: 1, node: NodeID(1)), at: start + .seconds(5))
         #expect(gate.obstacle == nil)
         reply(at: 6, obstacle: "being removed")
         #expect(gate.obstacle == "being removed")
     }
 
     @Test(arguments: [HeartbeatReply.Verdict.welcome, .newIdentity, .refused])
-    func `it closes when the node loses its ID`(verdict: HeartbeatReply.Verdict) {
+    func `the gate closes when the node loses its ID`(verdict: HeartbeatReply.Verdict) {
         for second in [0, 2] { reply(at: second) }
         #expect(gate.obstacle == nil)
         reply(at: 3, node: verdict == .welcome ? 2 : 1, verdict: verdict)

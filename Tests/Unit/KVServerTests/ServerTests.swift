@@ -48,7 +48,7 @@ import Testing
         return ports
     }
 
-    @Test func `a node serves with a backend of one's own`() async throws {
+    @Test func `a node serves requests with a custom backend`() async throws {
         try await withConfiguration("own") { path, ports in
             let server = try Server(configuration: path, engines: [Self.factory])
             try await withThrowingTaskGroup(of: Void.self) { group in
@@ -62,7 +62,7 @@ import Testing
         }
     }
 
-    @Test func `a backend that nobody has, or two of one name, are refused with what to do`() async throws {
+    @Test func `an unknown or duplicate backend type is rejected with an explanation`() async throws {
         try await withConfiguration("own") { path, _ in
             let unknown = #expect(throws: Server.Failure.self) { try Server(configuration: path) }
             #expect(unknown?.description.contains("own") == true)

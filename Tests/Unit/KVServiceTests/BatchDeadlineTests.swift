@@ -13,14 +13,14 @@ import Testing
     func `an operation gets the remaining time, unless little is left`(timeout: Int, elapsed: Int, expected: Int?) {
         let start = ContinuousClock.now
         let deadline = BatchDeadline(milliseconds: timeout, from: start)
-        #expect(deadline.millisecondsForOperation(at: start + .milliseconds(elapsed)) == expected)
+        #expect(deadline.operationTimeoutMilliseconds(at: start + .milliseconds(elapsed)) == expected)
     }
 
-    @Test func `operations behind a stalled one on their key never start`() async throws {
+    @Test func `operations queued behind a stalled operation on the same key never start`() async throws {
         let fixture = Fixture(.init(stalled: [key("a")]))
         let responses = try await fixture.service.batch(
             [put("a"), put("a"), put("b"), .get(key("a"))], timeout: 1_000, as: .everything, lease: fixture.lease)
-        #expect(responses.map { $0?.outcome } == [Self.unknown, .refused(.timeout), .absent, .refused(.timeout)])
+        #expect(responses.map { $0?.outcome } == [Self.unknown, .rejected(.timeout), .absent, .rejected(.timeout)])
         #expect(fixture.operations == [put("a"), put("b")])
     }
 
@@ -32,11 +32,11 @@ import Testing
         #expect(responses.map { $0?.outcome } == names.indices.map { $0 < 100 ? Self.unknown : .absent })
     }
 
-    @Test func `a read-only token keeps one window, and its other gets never start`() async throws {
+    @Test func `a stalled batch of a read-only token starts only one window of gets`() async throws {
         let keys = (0..<100).map { key("k\($0)") }
         let fixture = Fixture(.init(stalled: Set(keys)))
         let responses = try await fixture.service.batch(
             keys.map(Operation.get), timeout: 1_000, as: Grant(name: "r", rights: .read), lease: fixture.lease)
-        #expect(responses.map { $0?.outcome } == keys.indices.map { $0 < 64 ? Self.unknown : .refused(.timeout) })
+        #expect(responses.map { $0?.outcome } == keys.indices.map { $0 < 64 ? Self.unknown : .rejected(.timeout) })
     }
 }

@@ -126,7 +126,7 @@ struct Fixture {
         ) { Fixture.now }
     }
 
-    var lease: MemoryLease { MemoryLease(service.responses) }
+    var lease: MemoryLease { MemoryLease(service.responseBudget) }
     var operations: [Operation] { node.state.withLock { $0.operations } }
     var accesses: Int { node.state.withLock { $0.accesses } }
 

@@ -22,23 +22,23 @@ import Testing
 
     @Test(arguments: Entry.allCases) func `an exhausted budget rejects only large values`(_ entry: Entry) async throws {
         let fixture = Fixture(.init(outcomes: [.value(record(bytes: 70_000)), .value(record())]), responseBytes: 0)
-        #expect(try await fixture.run(.get(key("a")), via: entry) == .refused(.overloaded))
+        #expect(try await fixture.run(.get(key("a")), via: entry) == .rejected(.overloaded))
         #expect(try await fixture.run(.get(key("a")), via: entry) == .value(record()))
     }
 
     @Test func `local reads and listings count against the budget`() async {
         let fixture = Fixture(.init(records: [key("a"): record(bytes: 70_000)]), responseBytes: 0)
-        await expectError(.overloaded) { try await fixture.list(ListingQuery(limit: 1, values: true)) }
+        await expectError(.overloaded) { try await fixture.list(ListingQuery(limit: 1, includesValues: true)) }
         await expectError(.overloaded) {
-            _ = try await fixture.service.local(key("a"), as: .everything, lease: fixture.lease)
+            _ = try await fixture.service.readLocal(key("a"), as: .everything, lease: fixture.lease)
         }
     }
 
     @Test func `a local read hides an expired value`() async throws {
         let live = record(expiresAt: Fixture.now + 1)
         let fixture = Fixture(.init(records: [key("a"): live, key("b"): record(expiresAt: Fixture.now)]))
-        #expect(try await fixture.service.local(key("a"), as: .everything, lease: fixture.lease) == live)
-        #expect(try await fixture.service.local(key("b"), as: .everything, lease: fixture.lease) == nil)
+        #expect(try await fixture.service.readLocal(key("a"), as: .everything, lease: fixture.lease) == live)
+        #expect(try await fixture.service.readLocal(key("b"), as: .everything, lease: fixture.lease) == nil)
     }
 
     @Test func `a batch keeps the order of each key`() async throws {
@@ -60,9 +60,10 @@ import Testing
     @Test func `a listing groups keys and resumes after a group`() async throws {
         let records = ["a", "b/1", "b/2", "b/3", "c/1", "d"].map { (key($0), record(bytes: 9)) }
         let fixture = Fixture(.init(records: Dictionary(uniqueKeysWithValues: records)))
-        let first = try await fixture.list(ListingQuery(delimiter: [47], limit: 3, values: true, preview: 2))
+        let first = try await fixture.list(
+            ListingQuery(delimiter: [47], limit: 3, includesValues: true, previewBytes: 2))
         #expect(first.entries.map(\.record.value) == [[65, 65]])
-        #expect(first.sizes == [9])
+        #expect(first.valueSizes == [9])
         #expect(first.prefixes == [Array("b/".utf8), Array("c/".utf8)])
         let second = try await fixture.list(ListingQuery(delimiter: [47], limit: 3, after: first.next))
         #expect(second.entries.map(\.key) == [key("d")])
@@ -72,7 +73,7 @@ import Testing
         }
     }
 
-    @Test func `a watch counts until it is released, and needs a connected node`() async throws {
+    @Test func `a watch counts against the limit until it is released, and needs a connected node`() async throws {
         let fixture = Fixture()
         do {
             let watch = try await fixture.watch()

@@ -6,9 +6,9 @@ import Testing
         let budget = MemoryBudget(limit: 1)
         let (holder, waiter) = (MemoryLease(budget), MemoryLease(budget))
         #expect(holder.reserve(1 << 20))
-        #expect(!waiter.reserveIfFree(1 << 20) && budget.rejections == 0)
-        #expect(!waiter.reserve(1 << 20) && !waiter.add(1 << 20) && !waiter.hasSpace() && budget.rejections == 3)
-        holder.settle(at: 0)
+        #expect(!waiter.reserveIfFree(1 << 20) && budget.rejectionCount == 0)
+        #expect(!waiter.reserve(1 << 20) && !waiter.add(1 << 20) && !waiter.hasSpace() && budget.rejectionCount == 3)
+        holder.forceResize(to: 0)
         #expect(waiter.reserveIfFree(1 << 20))
     }
 }

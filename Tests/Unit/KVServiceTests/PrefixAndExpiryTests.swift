@@ -15,8 +15,8 @@ import Testing
         try await fixture.service.scan([], after: nil, .delete, timeout: timeout, as: .everything)
     }
 
-    @Test func `a key is deleted after a refusal and a concurrent write`() async throws {
-        let outcomes: [Outcome] = [.refused(.full), .conditionFailed(current: version(2)), written]
+    @Test func `a key is still deleted after a rejected attempt and a concurrent write`() async throws {
+        let outcomes: [Outcome] = [.rejected(.full), .conditionFailed(current: version(2)), written]
         let fixture = Fixture(.init(outcomes: outcomes, records: [key("a"): record()]))
         let (progress, failure) = try await delete(fixture)
         #expect(progress.count == 1 && progress.isComplete && failure == nil)
@@ -37,8 +37,8 @@ import Testing
         #expect(failure == unknown && !progress.isComplete && fixture.operations.count == 2)
     }
 
-    @Test func `the cursor does not pass a key that remains`() async throws {
-        let fixture = Fixture(.init(outcomes: [.refused(.full)], records: [key("a"): record()]))
+    @Test func `the cursor does not advance past a key that was not deleted`() async throws {
+        let fixture = Fixture(.init(outcomes: [.rejected(.full)], records: [key("a"): record()]))
         let (progress, failure) = try await delete(fixture, timeout: 50)
         #expect(failure != nil && progress.after == nil && !progress.isComplete)
     }
@@ -73,7 +73,7 @@ import Testing
             try await fixture.service.scan([], after: key("a"), .delete, timeout: 60_000, as: .everything).0
         }
         let progress = try await resume()
-        #expect(progress.count == 1 && !progress.isComplete && progress.pass == .only && progress.after == key("a"))
+        #expect(progress.count == 1 && !progress.isComplete && progress.pass == .single && progress.after == key("a"))
         let error = await #expect(throws: ServiceError.self) { _ = try await resume() }
         #expect(error?.message.contains("full disks") == true)
         fixture.node.state.withLock { $0.uncommitted = [] }

@@ -39,7 +39,7 @@ func expectError(
 
     @Test func `a prefix restricts every kind of read`() async throws {
         let reads: [(String) async throws -> Void] = [
-            { _ = try await fixture.service.local(key($0), as: jobs, lease: fixture.lease) },
+            { _ = try await fixture.service.readLocal(key($0), as: jobs, lease: fixture.lease) },
             { _ = try await fixture.service.replicas(of: key($0), as: jobs) },
             { try await fixture.list(ListingQuery(prefix: Array($0.utf8), limit: 1), as: jobs) },
             { try await fixture.watch($0, as: jobs).run { _ in } },
@@ -110,7 +110,8 @@ func expectError(
     @Test func `listings are validated`() async {
         let invalid: [ListingQuery] = [
             .init(limit: 0), .init(limit: 1_001), .init(delimiter: [], limit: 1), .init(delimiter: [0xFF], limit: 1),
-            .init(limit: 1, values: true, preview: 0), .init(limit: 1, values: false, preview: 1),
+            .init(limit: 1, includesValues: true, previewBytes: 0),
+            .init(limit: 1, includesValues: false, previewBytes: 1),
         ]
         for query in invalid { await expectError(.badParameter) { try await fixture.list(query) } }
         #expect(fixture.accesses == 0)

@@ -24,11 +24,11 @@ import Testing
             session: operations, ttl: ttl, timeout: 60_000, as: .everything, lease: fixture.lease)
     }
 
-    @Test(arguments: [9, 10]) func `a renewal is a compare-and-swap that is silent from level 10`(level: Int)
+    @Test(arguments: [9, 10]) func `a renewal is a compare-and-swap, and is silent at level 10 and above`(level: Int)
         async throws
     {
         let fixture = Fixture(.init(level: level, outcomes: [stored([1], expiry), written]))
-        guard case .held(let next) = try await run([.renew(key, receipt)], on: fixture)[0] else {
+        guard case .stored(let next) = try await run([.renew(key, receipt)], on: fixture)[0] else {
             Issue.record("the renewal failed")
             return
         }
@@ -37,7 +37,7 @@ import Testing
         #expect(SessionReceipt(next.description) == SessionReceipt(value: [1], expiresAt: Fixture.now + 10_123))
     }
 
-    @Test func `no other record is renewed or deleted`() async throws {
+    @Test func `a record that does not match the receipt is neither renewed nor deleted`() async throws {
         let renewed = stored([1], expiry + 1_500)
         let others = [stored([2], expiry), stored([1], 0), stored([1], expiry + 1), stored([1], expiry - 500)]
         for found in others + [.absent, renewed, .unknown(acked: 0, required: 2)] {
@@ -46,7 +46,7 @@ import Testing
                 switch try await run([operation], on: fixture)[0] {
                 case .outdated(let next): #expect(found == renewed && next.expiresAt == expiry + 1_500)
                 case .failed: #expect(found != renewed)
-                case .held, .deleted: Issue.record("\(operation) succeeded on \(found)")
+                case .stored, .deleted: Issue.record("\(operation) succeeded on \(found)")
                 }
                 #expect(fixture.operations == [.get(key)])
             }
@@ -71,8 +71,9 @@ import Testing
         await expectError(.upgradeUnfinished) { try await Fixture(.init(level: 9)).run(put, via: entry) }
     }
 
-    @Test(arguments: Entry.allCases) func `no lasting write is accepted where backups would omit it`(entry: Entry) async
-    {
+    @Test(arguments: Entry.allCases) func `long-lived writes are rejected under the prefix that backups omit`(
+        entry: Entry
+    ) async {
         let hidden = Key(unchecked: Key.probePrefix + [65])
         let puts = [0, Fixture.now + 600_000, .max].map { Operation.put(hidden, value: [], expiresAt: $0, .none) }
         for operation in puts + [.increment(hidden, by: 1)] {

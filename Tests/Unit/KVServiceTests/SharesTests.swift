@@ -10,24 +10,24 @@ import Testing
     /// Takes leases of one unit until one is rejected.
     private func fill(_ budget: MemoryBudget, as reader: String?) -> [MemoryLease] {
         Array(
-            (0..<100).map { _ in MemoryLease(budget, reader: reader) }.prefix {
+            (0..<100).map { _ in MemoryLease(budget, readOnlyTokenName: reader) }.prefix {
                 $0.add(unit + MemoryBudget.exemptBytes)
             })
     }
 
-    @Test func `readers leave memory to each other and to writers`() {
+    @Test func `readers leave memory for each other and for writers`() {
         let budget = MemoryBudget(limit: 8 * unit)
         var leases = ["a", "b", "c", nil].map { fill(budget, as: $0) }
         #expect(leases.map(\.count) == [4, 2, 0, 2])
-        #expect(budget.usedBytes == 8 * unit && budget.rejections == 4)
-        #expect(MemoryLease(budget, reader: "a").add(MemoryBudget.exemptBytes), "small requests continue")
+        #expect(budget.usedBytes == 8 * unit && budget.rejectionCount == 4)
+        #expect(MemoryLease(budget, readOnlyTokenName: "a").add(MemoryBudget.exemptBytes), "small requests continue")
         leases.removeAll()
         #expect(budget.usedBytes == 0 && fill(budget, as: "c").count == 4)
     }
 
-    @Test func `one request can outgrow the budget, and a reader's does not block writers`() {
+    @Test func `one request can exceed the budget, and a reader that does so does not block writers`() {
         let budget = MemoryBudget(limit: 8 * unit)
-        let lease = MemoryLease(budget, reader: "a")
+        let lease = MemoryLease(budget, readOnlyTokenName: "a")
         #expect((0..<20).allSatisfy { _ in lease.add(unit) })
         #expect(fill(budget, as: "a").isEmpty && fill(budget, as: nil).count == 2)
         withExtendedLifetime(lease) {}
@@ -51,6 +51,6 @@ import Testing
         let grants: [Grant] = [
             Grant(name: "a", rights: .read), Grant(name: "b", rights: .write), .process(["n"]), .everything,
         ]
-        #expect(grants.map(\.reader) == ["a", nil, nil, nil])
+        #expect(grants.map(\.readOnlyTokenName) == ["a", nil, nil, nil])
     }
 }

@@ -11,7 +11,7 @@ import Testing
         return String(decoding: try encoder.encode(value), as: UTF8.self)
     }
 
-    @Test func `a page is a line of JSON and the records`() throws {
+    @Test func `a page consists of a JSON header line followed by the records`() throws {
         let key = try Key("k")
         let version = Version(ballot: Ballot(counter: 2, node: NodeID(3)), sequence: 4)
         let record = Record(key: key, version: version, value: [7, 8], expiresAt: 5)

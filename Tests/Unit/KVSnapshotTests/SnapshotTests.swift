@@ -48,7 +48,7 @@ import Testing
     }
 
     @Test(arguments: [0, 1, 5_000])
-    func whatIsWrittenIsRead(count: Int) throws {
+    func recordsSurviveAWriteAndReadRoundTrip(count: Int) throws {
         let records = make(count, large: true)
         let (bytes, end) = try write(records)
         let found = try read(bytes)
@@ -59,13 +59,13 @@ import Testing
         #expect(end.tombstones == UInt64(records.count { $0.record.isTombstone }))
     }
 
-    @Test func aSnapshotThatEndsAnywhereBeforeItsEndIsRefused() throws {
+    @Test func aSnapshotTruncatedAtAnyOffsetIsRejected() throws {
         let (bytes, _) = try write(make(12))
         for length in 0..<bytes.count { #expect(code(Array(bytes[..<length])) == .truncated, "after \(length) bytes") }
         #expect(code(bytes + [0]) == .corrupt)
     }
 
-    @Test func aFlippedBitIsNoticedWhereverItIs() throws {
+    @Test func aFlippedBitIsDetectedAtAnyOffset() throws {
         let (bytes, _) = try write(make(12))
         for position in bytes.indices {
             var corrupt = bytes
@@ -74,7 +74,7 @@ import Testing
         }
     }
 
-    @Test func framesCanBeNeitherLeftOutNorExchanged() throws {
+    @Test func missingOrReorderedFramesAreDetected() throws {
         let records = make(3_000)
         let (bytes, _) = try write(records)
         var frames: [ArraySlice<UInt8>] = []
@@ -92,7 +92,7 @@ import Testing
         #expect(code(joined(frames + [frames[1]])) == .corrupt)
     }
 
-    @Test func contentDependsOnKeysAndValuesAlone() throws {
+    @Test func theContentDigestDependsOnlyOnKeysAndValues() throws {
         let records = make(200)
         let (_, end) = try write(records)
         let rewritten = records.reversed().filter { !$0.record.isTombstone }.enumerated().map { index, entry in
@@ -108,7 +108,7 @@ import Testing
         #expect(try write(changed).end.content != end.content)
     }
 
-    @Test func otherFilesAreNoSnapshots() throws {
+    @Test func filesThatAreNotSnapshotsAreRejected() throws {
         #expect(code(Array("SQLite format 3\0 and more".utf8)) == .foreign)
         #expect(code([]) == .truncated)
         var (bytes, _) = try write([])

@@ -93,11 +93,11 @@ private final class World: @unchecked Sendable {
         place = try TestDirectory()
         random = SplitMix64(seed: seed)
         directory = try DataDirectory(path: place.path, backendType: "old", disk: disk, newIdentity: 7)
-        func choice(_ type: String, _ stores: Stores) -> BackendChanger.Choice {
-            BackendChanger.Choice(type: type, name: type) { stores.open($0) }
+        func choice(_ type: String, _ stores: Stores) -> BackendChanger.BackendSpec {
+            BackendChanger.BackendSpec(type: type, name: type) { stores.open($0) }
         }
         var settings = BackendChanger.Settings(
-            partitions: Self.partitions, metadataNames: { _ in ["note"] }, findLeftover: { _ in nil })
+            partitionCount: Self.partitions, metadataNames: { _ in ["note"] }, findLeftover: { _ in nil })
         settings.limits = FlushJob.Limits(operations: 3, bytes: 1 << 10)
         settings.reserveBytes = reserveBytes
         changer = BackendChanger(
@@ -131,7 +131,7 @@ private final class World: @unchecked Sendable {
                 .partition(partition), StorageCheckpoint.digestName, DigestCodec.encode(digest))
         }
         let checkpoint = StorageCheckpoint(
-            position: sequence, directory: 7, seed: digestSeed, partitions: Self.partitions)
+            position: sequence, directoryID: 7, digestSeed: digestSeed, partitionCount: Self.partitions)
         return digests + [.metadata(.node, StorageCheckpoint.name, checkpoint.bytes)]
     }
 
@@ -219,10 +219,10 @@ private final class World: @unchecked Sendable {
         #expect(previous == nil)
     }
 
-    @Test func `batches count as atomic only after the new type has taken over`() throws {
+    @Test func `batches are reported as atomic only after the switch to the new backend`() throws {
         let world = try World()
         #expect(!world.changer.backend.capabilities.atomicBatches)
-        world.changer.finishNow()
+        world.changer.attemptChange()
         #expect(world.changer.backend.capabilities.atomicBatches)
     }
 
@@ -244,7 +244,7 @@ private final class World: @unchecked Sendable {
                 }
             }
         }
-        world.changer.finishNow()
+        world.changer.attemptChange()
         #expect(world.changer.change?.state == .failed)
         #expect(world.changer.change?.error?.contains(fault == .isFull ? "full" : "differs") == true)
         try world.flush()
@@ -253,13 +253,13 @@ private final class World: @unchecked Sendable {
 
         world.stores.filter.withLock { $0 = nil }
         world.changer.compact(id: 1)
-        world.changer.finishNow()
+        world.changer.attemptChange()
         #expect(world.changer.change?.state == .finished && world.changer.change?.from == "old")
         #expect(try world.stored() == ("new", true))
         #expect(world.stores.paths == [world.place.path])
     }
 
-    @Test func `a failed write to the copy ends the copy, not the node's batch`() throws {
+    @Test func `a failed write to the copy aborts the copy, but not the node's batch`() throws {
         let world = try World()
         let (backend, target) = (world.changer.backend, FakeBackend())
         try backend.beginCopy(to: target, partitions: World.partitions, limits: LiveCopy.stepLimits)
@@ -272,7 +272,7 @@ private final class World: @unchecked Sendable {
         let world = try World()
         let source = try #require(world.stores.stores.withLock { $0[world.place.path] })
         source.state.withLock { $0.corrupt = Set($0.content.records.values.flatMap(\.keys).sorted().suffix(1)) }
-        world.changer.finishNow()
+        world.changer.attemptChange()
         #expect(world.changer.change?.error?.hasPrefix("damaged") == true)
         #expect(try world.stored() == ("old", true))
     }
@@ -286,7 +286,7 @@ private final class World: @unchecked Sendable {
             let key = records.keys.min()!
             state.content.records[partition]?[key] = isReverted ? Record(key: key, version: .zero, value: [1]) : nil
         }
-        world.changer.finishNow()
+        world.changer.attemptChange()
         #expect(world.changer.change?.error?.contains("do not match their digest") == true)
         #expect(world.stores.paths == [world.place.path])
         #expect(try DataDirectory.storedBackendType(of: world.place.path) == "old")
@@ -306,7 +306,7 @@ private final class World: @unchecked Sendable {
         let world = try World(converts: converts)
         world.stores.stores.withLock { $0[world.directory.stagingPath] = $0[world.place.path] }
         if !converts { world.changer.compact(id: 1) }
-        world.changer.finishNow()
+        world.changer.attemptChange()
         #expect(world.changer.change?.error?.contains(reason) == true)
         #expect(world.stores.paths.count == 2)
     }
@@ -317,13 +317,13 @@ private final class World: @unchecked Sendable {
         let key = try Key("deleted since")
         try named.apply([.put(key.partition(of: World.partitions), key, Record(key: key, version: .zero, value: [1]))])
         world.stores.stores.withLock { $0[world.directory.stagingPath] = named }
-        world.changer.finishNow()
+        world.changer.attemptChange()
         #expect(try world.stored() == ("new", true), "\(world.changer.change?.error ?? "")")
     }
 
     @Test func `nothing is written when the disk has too little space`() throws {
         let world = try World(reserveBytes: 1 << 60)
-        world.changer.finishNow()
+        world.changer.attemptChange()
         #expect(world.changer.change?.error?.contains("MiB more free disk space") == true)
         #expect(!FileManager.default.fileExists(atPath: world.directory.stagingPath))
         #expect(try world.stored() == ("old", true))
@@ -332,7 +332,7 @@ private final class World: @unchecked Sendable {
     @Test func `a node that rejects writes for lack of space can still be compacted`() throws {
         let world = try World(reserveBytes: 1 << 60, converts: false)
         world.changer.compact(id: 1)
-        world.changer.finishNow()
+        world.changer.attemptChange()
         #expect(world.changer.change?.state == .finished)
         #expect(try world.stored() == ("old", true))
     }
@@ -343,10 +343,10 @@ private final class World: @unchecked Sendable {
             calls += 1
             let disk = FailingDisk(after: calls)
             guard let world = try? World(disk: disk) else { continue }
-            world.changer.finishNow()
+            world.changer.attemptChange()
             if code({ try world.flush() }) == .poisoned {
                 poisoned += 1
-                world.changer.finishNow()
+                world.changer.attemptChange()
                 #expect(world.stores.paths.count == 2, "a later start may use either copy")
             }
             #expect(try world.stored().isComplete, "after \(calls) calls")
@@ -369,10 +369,10 @@ private final class World: @unchecked Sendable {
         }
         let moments = Moments()
         let disk = SimulatedDisk(observe: moments.add)
-        disk.state.withLock { $0.space = DiskSpace(total: 1 << 40, bytes: 1 << 40, files: 1 << 20) }
+        disk.state.withLock { $0.space = DiskSpace(totalBytes: 1 << 40, freeBytes: 1 << 40, freeInodes: 1 << 20) }
         let world = try World(disk: disk)
         moments.stores.withLock { $0 = world.stores }
-        world.changer.finishNow()
+        world.changer.attemptChange()
         moments.add(disk.state.withLock { $0.image })
         #expect(world.changer.change?.state == .finished)
 
@@ -398,7 +398,7 @@ private final class World: @unchecked Sendable {
 
     @Test func `a compaction runs once for each request, and keeps a level that was raised`() throws {
         let world = try World()
-        world.changer.finishNow()
+        world.changer.attemptChange()
         try world.directory.replaceMarker {
             $0.level = 8
         } write: { bytes, path throws(StorageError) in
@@ -407,7 +407,7 @@ private final class World: @unchecked Sendable {
         for expected in [BackendChange.State.running, .finished] {
             world.changer.compact(id: 5)
             #expect(world.changer.change?.state == expected)
-            world.changer.finishNow()
+            world.changer.attemptChange()
         }
         #expect(world.changer.change?.isCompaction == true)
         #expect(try world.stored() == ("new", true))

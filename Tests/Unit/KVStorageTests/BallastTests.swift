@@ -9,17 +9,17 @@ import Testing
 
 /// The space that is reserved for a full disk.
 @Suite(.timeLimit(.minutes(1))) struct BallastTests {
-    private static let spacious = DiskSpace(total: 1 << 40, bytes: 1 << 40, files: 1 << 20)
+    private static let spacious = DiskSpace(totalBytes: 1 << 40, freeBytes: 1 << 40, freeInodes: 1 << 20)
 
     private func pieces(_ disk: SimulatedDisk) throws -> Int {
-        try disk.names(in: "/data/.kv/ballast").count
+        try disk.entryNames(in: "/data/.kv/ballast").count
     }
 
     private func directory(_ disk: SimulatedDisk) throws -> DataDirectory {
         try DataDirectory(path: "/data", backendType: "fake", disk: disk, newIdentity: 7)
     }
 
-    @Test func `it takes real room, gives it up piece by piece, and takes it again`() throws {
+    @Test func `the ballast allocates real disk space, releases it in pieces, and is refilled`() throws {
         let place = try TestDirectory(isCreated: false)
         let directory = try DataDirectory(path: place.path, backendType: "fake")
         let files = { () -> [String] in
@@ -44,11 +44,11 @@ import Testing
         #expect(try files().count == 32 && !directory.ballast.isShort)
     }
 
-    @Test("small disks keep less", arguments: [(24, 6), (8, 4), (64, 16), (100_000, 32)])
+    @Test("smaller disks keep a smaller ballast", arguments: [(24, 6), (8, 4), (64, 16), (100_000, 32)])
     func sizes(megabytes: Int, count: Int) throws {
         let disk = SimulatedDisk()
         let bytes = UInt64(megabytes) << 20
-        disk.state.withLock { $0.space = DiskSpace(total: bytes, bytes: bytes, files: 1000) }
+        disk.state.withLock { $0.space = DiskSpace(totalBytes: bytes, freeBytes: bytes, freeInodes: 1000) }
         let directory = try directory(disk)
         directory.ballast.fill()
         #expect(try pieces(disk) == count)
@@ -59,15 +59,15 @@ import Testing
         #expect(try pieces(disk) == 0)
     }
 
-    @Test func `it is not made while the disk has little, and says so until it is`() throws {
+    @Test func `the ballast is not refilled while the disk is low, and reports the shortage until then`() throws {
         let disk = SimulatedDisk()
         disk.state.withLock { $0.space = Self.spacious }
         let directory = try directory(disk)
         directory.ballast.fill()
         #expect(directory.ballast.freeSome())
         for space in [
-            DiskSpace(total: 1 << 40, bytes: 9 << 20, files: 1 << 20),
-            DiskSpace(total: 1 << 40, bytes: 1 << 40, files: 9),
+            DiskSpace(totalBytes: 1 << 40, freeBytes: 9 << 20, freeInodes: 1 << 20),
+            DiskSpace(totalBytes: 1 << 40, freeBytes: 1 << 40, freeInodes: 9),
         ] {
             disk.state.withLock { $0.space = space }
             directory.ballast.fill()
@@ -80,7 +80,7 @@ import Testing
     }
 
     /// The journal's spare files are missing, so everything that a start creates needs inodes from the ballast.
-    @Test func `a disk without inodes opens, takes deletes, and recovers`() throws {
+    @Test func `a disk without free inodes opens, accepts deletes, and recovers`() throws {
         let disk = SimulatedDisk()
         disk.state.withLock { $0.space = Self.spacious }
         let backend = FakeBackend()
@@ -94,7 +94,7 @@ import Testing
         first.directory.ballast.fill()
         first.abandon()
         disk.state.withLock {
-            $0.space = DiskSpace(total: 1 << 40, bytes: 0, files: 0)
+            $0.space = DiskSpace(totalBytes: 1 << 40, freeBytes: 0, freeInodes: 0)
             $0.filesLeft = 0
         }
         let storage = try CrashChecker.open(disk, backend.reopened(), events)
@@ -121,7 +121,7 @@ import Testing
         var sequence: UInt64 = 0
         /// Flushes with this much free space, and returns how many values of 64 KiB are accepted afterwards.
         func accepted(withFreeBytes bytes: UInt64) throws -> Int {
-            disk.state.withLock { $0.space = DiskSpace(total: 16 << 20, bytes: bytes, files: 1_000) }
+            disk.state.withLock { $0.space = DiskSpace(totalBytes: 16 << 20, freeBytes: bytes, freeInodes: 1_000) }
             storage.tick(nowMilliseconds: 1_000 * sequence)
             storage.commit()
             storage.journal.runWhileBusy()
@@ -129,7 +129,7 @@ import Testing
             storage.flusher.runWhileBusy()
             while let event = events.next() { storage.handle(event) }
             for count in 0..<20 {
-                if storage.isAheadOfFreeSpace { return count }
+                if storage.isOverUnflushedLimit { return count }
                 sequence += 1
                 let key = try Key("key\(sequence)")
                 let version = Version(ballot: Ballot(counter: 1, node: NodeID(1)), sequence: sequence)
@@ -140,19 +140,19 @@ import Testing
         }
         #expect(try accepted(withFreeBytes: 16 << 20) == .max)
         #expect(try accepted(withFreeBytes: 4 << 20) == 8)
-        #expect(!storage.isFarAheadOfFreeSpace)
+        #expect(!storage.isFarOverUnflushedLimit)
         #expect(try accepted(withFreeBytes: 0) == 2)
         #expect(try accepted(withFreeBytes: 2 << 20) == 4)
     }
 
-    @Test func `a flush of deletes gets room, and deletes are taken meanwhile`() throws {
+    @Test func `a flush of deletes on a full disk gets space from the ballast`() throws {
         let disk = SimulatedDisk()
         disk.state.withLock { $0.space = Self.spacious }
         let backend = FakeBackend()
         let events = EventQueue()
         let storage = try CrashChecker.open(disk, backend, events)
         storage.directory.ballast.fill()
-        disk.state.withLock { $0.space = DiskSpace(total: 1 << 40, bytes: 0, files: 0) }
+        disk.state.withLock { $0.space = DiskSpace(totalBytes: 1 << 40, freeBytes: 0, freeInodes: 0) }
         backend.state.withLock { $0.failures = [SimulatedDisk.full, SimulatedDisk.full] }
         let key = try Key("gone")
         storage.put(PartitionID(0), key, record(key, 1, nil), replacing: nil)
@@ -168,7 +168,7 @@ import Testing
         storage.abandon()
     }
 
-    @Test func `a large transaction record leaves half of it to deletes`() throws {
+    @Test func `a large transaction record leaves half of the ballast for deletes`() throws {
         let (disk, backend, events) = (SimulatedDisk(), FakeBackend(), EventQueue())
         disk.state.withLock { $0.space = Self.spacious }
         let storage = try CrashChecker.open(disk, backend, events)
@@ -187,7 +187,7 @@ import Testing
         #expect(try pieces(disk) == 16)
     }
 
-    @Test func `deletes that come behind a value without room go first`() throws {
+    @Test func `deletes are flushed ahead of an earlier value that does not fit on the disk`() throws {
         let backend = FakeBackend()
         let events = EventQueue()
         let storage = try CrashChecker.open(SimulatedDisk(), backend, events)
@@ -206,7 +206,7 @@ import Testing
         #expect(storage.degradation?.code == .full && storage.isDiskLow)
         storage.put(partition, gone, record(gone, 2, nil), replacing: nil)
         work()
-        #expect(storage.flushed == storage.appended && storage.degradation == nil)
+        #expect(storage.flushedPosition == storage.appended && storage.degradation == nil)
         let keys = backend.state.withLock { $0.batches }.map { batch in
             batch.compactMap { if case .put(_, let key, _) = $0 { key } else { nil } }
         }
@@ -215,7 +215,7 @@ import Testing
         storage.abandon()
     }
 
-    @Test func `it takes nothing from a quota that has no room for it twice`() throws {
+    @Test func `the ballast is not created unless the quota allows twice its size`() throws {
         let disk = SimulatedDisk()
         let directory = try directory(disk)
         disk.state.withLock {
@@ -236,26 +236,26 @@ import Testing
         let ballast = try directory(disk).ballast
         ballast.fill()
         while ballast.freeSome(keepingHalf: true) {}
-        disk.state.withLock { $0.space.bytes = 0 }
+        disk.state.withLock { $0.space.freeBytes = 0 }
         ballast.fill(reusable: 16 << 20)
         #expect(!ballast.isShort && !ballast.isHalfUsed)
         #expect(!ballast.freeSome(keepingHalf: true))
         #expect(ballast.isShort && ballast.isHalfUsed)
     }
 
-    @Test func `a shortage outlives the process`() throws {
+    @Test func `a ballast shortage persists across a restart`() throws {
         let disk = SimulatedDisk()
         disk.state.withLock { $0.space = Self.spacious }
         let first = try directory(disk)
         first.ballast.fill()
         while first.ballast.freeSome(keepingHalf: true) {}
         first.release()
-        disk.state.withLock { $0.space.bytes = 0 }
+        disk.state.withLock { $0.space.freeBytes = 0 }
         let second = try directory(disk)
         #expect(second.ballast.isShort && second.ballast.isHalfUsed)
         #expect(first.ballast.usedBytes == 4 << 20 && second.ballast.usedBytes == 4 << 20)
         second.release()
-        disk.state.withLock { $0.space.bytes = 1 << 40 }
+        disk.state.withLock { $0.space.freeBytes = 1 << 40 }
         let third = try directory(disk)
         #expect(!third.ballast.isShort && !third.ballast.isHalfUsed)
         #expect(third.ballast.usedBytes == 0)
@@ -263,7 +263,7 @@ import Testing
     }
 
     /// Simulates a disk that has space for a few deletes at a time.
-    @Test func `deletes go in smaller and smaller batches until the disk has room for one`() throws {
+    @Test func `deletes are retried in smaller batches until one fits on the disk`() throws {
         let backend = FakeBackend()
         let events = EventQueue()
         let storage = try CrashChecker.open(SimulatedDisk(), backend, events)
@@ -272,7 +272,7 @@ import Testing
         for key in keys { storage.put(partition, key, record(key, 1, nil), replacing: nil) }
         storage.commit()
         storage.journal.runWhileBusy()
-        var job = storage.makeJob()
+        var job = storage.makeFlushJob()
         backend.state.withLock { $0.failures = [SimulatedDisk.full, SimulatedDisk.full, SimulatedDisk.full] }
         try job.applyDeletes(backend)
         #expect(backend.state.withLock { $0.batches }.map(\.count) == [1, 1, 3, 5])
@@ -282,7 +282,7 @@ import Testing
 
     private func journal(_ directory: DataDirectory) throws -> (Journal, entries: Int) {
         var entries = 0
-        let found = try JournalRecovery(files: directory.journal, directory: 7, segmentBytes: 1 << 20, applied: 0) {
+        let found = try JournalRecovery(files: directory.journal, directoryID: 7, segmentBytes: 1 << 20, applied: 0) {
             _, _ in
             entries += 1
         }
@@ -298,19 +298,19 @@ import Testing
     }
 
     /// Simulates a disk whose remaining space another process has taken.
-    @Test func `the journal goes on in a short segment where a whole one has no room`() throws {
+    @Test func `the journal continues in a short segment if a full-size one does not fit`() throws {
         let place = try TestDirectory(isCreated: false)
         let disk = TightDisk(limit: 512 << 10)
         let directory = try DataDirectory(path: place.path, backendType: "fake", disk: disk, newIdentity: 7)
         let (first, _) = try journal(directory)
-        #expect(first.bytes == 128 << 10)
+        #expect(first.totalSegmentBytes == 128 << 10)
         try write(1, to: first)
         let (second, entries) = try journal(directory)
-        #expect(entries == 1 && second.durable == 1)
+        #expect(entries == 1 && second.durablePosition == 1)
         second.close()
     }
 
-    @Test func `a start takes the room that the last segment did not need`() throws {
+    @Test func `startup reclaims the unused space of the last segment`() throws {
         let place = try TestDirectory(isCreated: false)
         let disk = TightDisk(limit: (1 << 20) + (64 << 10))
         let directory = try DataDirectory(path: place.path, backendType: "fake", disk: disk, newIdentity: 7)
@@ -318,14 +318,14 @@ import Testing
         let (second, entries) = try journal(directory)
         #expect(entries == 1 && second.segmentCount == 2)
         // All of that space, minus a short segment for partly used blocks.
-        let unusedKibibytes = 2_048 - Int(second.bytes >> 10)
+        let unusedKibibytes = 2_048 - Int(second.totalSegmentBytes >> 10)
         #expect(128...136 ~= unusedKibibytes)
         try write(2, to: second)
         // Files with holes get all their space allocated again before they are written.
         let (third, found) = try journal(directory)
         #expect(found == 2)
         try third.release(upTo: 2)
-        try third.empty(applied: 2)
+        try third.truncateForCleanStop(applied: 2)
         third.close()
         let last = try #require(try directory.journal.names().filter { $0.hasPrefix("segment-") }.max())
         var status = stat()
@@ -344,7 +344,7 @@ private struct TightDisk: StorageDisk {
     func create(_ path: String, length: Int) throws(StorageError) -> any StorageFile {
         let directory = String(path.prefix(upTo: path.lastIndex(of: "/") ?? path.startIndex))
         var used = 0
-        for name in try disk.names(in: directory) {
+        for name in try disk.entryNames(in: directory) {
             var status = stat()
             if stat("\(directory)/\(name)", &status) == 0 { used += Int(status.st_blocks) * 512 }
         }
@@ -355,7 +355,7 @@ private struct TightDisk: StorageDisk {
     func permissions(ofDirectory path: String) throws(StorageError) -> UInt32? {
         try disk.permissions(ofDirectory: path)
     }
-    func names(in directory: String) throws(StorageError) -> [String] { try disk.names(in: directory) }
+    func entryNames(in directory: String) throws(StorageError) -> [String] { try disk.entryNames(in: directory) }
     func open(_ path: String) throws(StorageError) -> any StorageFile { try disk.open(path) }
     func rename(_ path: String, to new: String) throws(StorageError) { try disk.rename(path, to: new) }
     func remove(_ path: String) throws(StorageError) { try disk.remove(path) }

@@ -33,11 +33,11 @@ import Testing
         }
     }
 
-    @Test func `no changed byte goes unnoticed, but one in the last write looks like its crash`() throws {
+    @Test func `every changed byte is detected, but one in the last write looks like a torn write`() throws {
         let fixture = try Fixture()
         var randomness = Randomness(3)
         var states = 0
-        var refused = 0
+        var rejected = 0
         var short = 0
         for path in fixture.image.names.keys.sorted() {
             guard let id = fixture.image.id(of: path), let bytes = fixture.image.contents[id]?.disk,
@@ -54,15 +54,15 @@ import Testing
                     if found < fixture.world.acknowledged { short += 1 }
                 } catch let error as StorageError {
                     #expect(error.code == .damaged || error.code == .foreign, "\(path), byte \(offset): \(error)")
-                    refused += 1
+                    rejected += 1
                 }
             }
         }
-        #expect(refused > states / 2)
-        print("crash states: \(states) (a bit changed; \(refused) refused, \(short) without the last write)")
+        #expect(rejected > states / 2)
+        print("crash states: \(states) (a bit changed; \(rejected) refused, \(short) without the last write)")
     }
 
-    @Test func `a segment that is gone or cut off is refused`() throws {
+    @Test func `a missing or truncated segment is rejected`() throws {
         let fixture = try Fixture()
         let segments = fixture.image.names.keys.filter { $0.contains("/segment-") }.sorted()
         let last = try #require(segments.last)
@@ -78,14 +78,14 @@ import Testing
         #expect { try fixture.open(image, from: 0) } throws: { ($0 as? StorageError)?.code == .damaged }
     }
 
-    @Test func `a lost marker is refused as long as there is a journal`() throws {
+    @Test func `a directory with a journal but no marker is rejected`() throws {
         let fixture = try Fixture()
         var image = fixture.image
         image.remove("/data/.kv/backend")
         #expect { try fixture.open(image, from: 0) } throws: { ($0 as? StorageError)?.code == .damaged }
     }
 
-    @Test func `a journal or backend that went back alone is refused, both together show it in the position`() throws {
+    @Test func `reverting the journal or backend alone is rejected; reverting both lowers the position`() throws {
         for length in 1..<30 {
             let world = try StorageWorld()
             var randomness = Randomness(UInt64(length))

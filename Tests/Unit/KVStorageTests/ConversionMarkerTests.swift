@@ -5,9 +5,9 @@ import Testing
 @testable import KVStorage
 
 @Suite struct ConversionMarkerTests {
-    @Test func `a note is read as it was written`() {
+    @Test func `a conversion marker survives a round trip`() {
         let note = ConversionMarker(
-            identity: .max, position: 12, sourceType: "plugin:tiny", targetType: "lmdb", partitions: 64)
+            identity: .max, journalPosition: 12, sourceType: "plugin:tiny", targetType: "lmdb", partitions: 64)
         #expect(ConversionMarker(note.text) == note)
     }
 
@@ -17,23 +17,23 @@ import Testing
         "7 1 old new 4\n",
         "18446744073709551616 1 old new 4",
     ])
-    func `a note that was never written like that is none`(text: String) {
+    func `a malformed conversion marker is rejected`(text: String) {
         #expect(ConversionMarker(text) == nil)
     }
 
-    @Test func `a corrupt note of a directory that was given up for another stops the call that would finish it`()
+    @Test func `a corrupt marker stops the completion of a conversion whose source was already retired`()
         throws
     {
         let world = try ConversionWorld()
         try world.convert()
-        try world.write("x", DataDirectory.convertingName, in: world.new.path)
+        try world.write("x", DataDirectory.convertingFileName, in: world.new.path)
         let before = world.listing(world.new.path)
         #expect(code { try world.convert() } == .damaged)
         #expect(world.listing(world.new.path) == before)
     }
 
     @Test(arguments: ["../x", ".kv-old-x/../..", "", "elsewhere", ".kv"])
-    func `a corrupt note of what is set aside moves nothing`(text: String) throws {
+    func `no files are moved if the set-aside marker is corrupt`(text: String) throws {
         let world = try ConversionWorld()
         try world.write(text, DataDirectory.setAsideMarkerName, in: world.old.path)
         let before = world.listing(world.old.path)

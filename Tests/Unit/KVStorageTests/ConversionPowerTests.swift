@@ -59,7 +59,7 @@ import Testing
         }
     }
 
-    @Test func `a directory that was converted into opens with everything after any power cut`() throws {
+    @Test func `a conversion's target directory opens with all its data after any power cut`() throws {
         let (old, new) = (FakeBackendContent(), FakeBackendContent())
         let disk = SimulatedDisk()
         try fill(old, disk)

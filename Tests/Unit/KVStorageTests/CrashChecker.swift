@@ -87,7 +87,7 @@ struct CrashChecker {
             let storage = try NodeStorage(
                 directory: directory, backend: backend, partitions: partitions, settings: settings, driver: .caller,
                 // A test opens thousands of states, and clearing the default cache would take a quarter of the time.
-                versionCache: VersionCache(partitions: partitions, places: 1 << 10)
+                versionCache: VersionCache(partitions: partitions, capacity: 1 << 10)
             ) { events.append($0) }
             storage.raisedLevel = ClusterLevel.newest
             #expect(storage.inconsistentPartitions.isEmpty, "a crash is not corruption")

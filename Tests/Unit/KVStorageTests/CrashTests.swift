@@ -64,7 +64,7 @@ import Testing
     }
 
     @Test(arguments: scripts.indices, Batches.allCases)
-    func `a power cut at any step of a short life keeps what was acknowledged`(index: Int, batches: Batches) throws {
+    func `a power cut at any step of a short run preserves acknowledged writes`(index: Int, batches: Batches) throws {
         let script = Self.scripts[index]
         var randomness = Randomness(UInt64(index))
         let world = try StorageWorld(backend: batches.backend)
@@ -73,7 +73,7 @@ import Testing
     }
 
     @Test(arguments: scripts.indices)
-    func `a process that dies at any step leaves nothing that the next one can lose`(index: Int) throws {
+    func `after a process crash at any step, the next process loses no acknowledged write`(index: Int) throws {
         var randomness = Randomness(UInt64(index))
         let world = try StorageWorld()
         try world.run(Self.scripts[index].actions)
@@ -98,7 +98,7 @@ import Testing
         print("crash states: \(states) (after a process died in \(Self.scripts[index].name))")
     }
 
-    @Test func `a power cut while segments are used again brings nothing stale back`() throws {
+    @Test func `a power cut while segments are recycled does not bring back stale data`() throws {
         var randomness = Randomness(1)
         let world = try StorageWorld(backend: FakeBackend(pageLimit: 100))
         try world.run(Self.recycling)
@@ -111,7 +111,7 @@ import Testing
     }
 
     @Test(arguments: 0..<16, Batches.allCases)
-    func `random lives with a power cut after each keep what was acknowledged`(seed: Int, batches: Batches) throws {
+    func `random runs that each end in a power cut preserve acknowledged writes`(seed: Int, batches: Batches) throws {
         var randomness = Randomness(UInt64(seed) * 3 + (batches == .atomic ? 0 : batches == .ordered ? 1 : 2))
         var world = try StorageWorld(backend: batches.backend)
         var states = 0

@@ -6,7 +6,7 @@ import Testing
 @testable import KVStorage
 
 @Suite struct DataDirectoryTests {
-    @Test func `a new directory belongs to its owner alone`() throws {
+    @Test func `a new directory is accessible only to its owner`() throws {
         let place = try TestDirectory(isCreated: false)
         let directory = try DataDirectory(path: place.path + "/a/b", backendType: "fake")
         let mode = try FileManager.default.attributesOfItem(atPath: place.path + "/a/b")[.posixPermissions] as? Int
@@ -14,7 +14,7 @@ import Testing
         #expect(directory.identity != 0)
     }
 
-    @Test func `a directory that others may enter is refused with the remedy`() throws {
+    @Test func `a directory that other users can access is rejected, and the error gives the fix`() throws {
         let place = try TestDirectory(isCreated: false)
         try FileManager.default.createDirectory(
             atPath: place.path, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o755])
@@ -31,7 +31,7 @@ import Testing
         #expect(((try? DataDirectory(path: place.path, backendType: "fake")) != nil) == isAccepted)
     }
 
-    @Test func `a second open names the process that has the directory`() throws {
+    @Test func `a second open fails and names the process that holds the directory`() throws {
         let place = try TestDirectory(isCreated: false)
         let directory = try DataDirectory(path: place.path, backendType: "fake")
         #expect { try DataDirectory(path: place.path, backendType: "fake") } throws: {
@@ -42,7 +42,7 @@ import Testing
         #expect(again.identity == directory.identity)
     }
 
-    @Test func `a process that is being started, which has copies of all descriptors, keeps no lock`() throws {
+    @Test func `duplicated descriptors, as in a child process being spawned, do not retain the lock`() throws {
         let place = try TestDirectory(isCreated: false)
         let directory = try DataDirectory(path: place.path, backendType: "fake")
         let copies = try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").filter { name in
@@ -55,7 +55,7 @@ import Testing
         #expect(opens(place.path, "fake"))
     }
 
-    @Test func `another backend's directory is refused`() throws {
+    @Test func `another backend's directory is rejected`() throws {
         let place = try TestDirectory(isCreated: false)
         try DataDirectory(path: place.path, backendType: "lmdb").release()
         #expect { try DataDirectory(path: place.path, backendType: "sqlite") } throws: {
@@ -63,7 +63,7 @@ import Testing
         }
     }
 
-    @Test func `a directory with somebody's files is refused`() throws {
+    @Test func `a directory that contains unrelated files is rejected`() throws {
         let place = try TestDirectory(isCreated: false)
         try FileManager.default.createDirectory(
             atPath: place.path, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])

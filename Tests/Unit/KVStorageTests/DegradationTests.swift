@@ -8,50 +8,50 @@ import Testing
         degradation.detectHang(nowMilliseconds: now, batchTimeout: .seconds(5)) { time }
     }
 
-    @Test func `each reason hides the less urgent ones until it ends`() {
+    @Test func `each degradation reason hides the less urgent ones until it clears`() {
         var degradation = Degradation(path: "data")
         func reports(_ prefix: String, isBallastShort: Bool = true) -> Bool {
             degradation.reason(isBallastShort: isBallastShort)?.message.hasPrefix(prefix) == true
         }
-        degradation.noteJournal(StorageError(.full, "journal"))
-        degradation.noteFlush(StorageError(.io, "flush"))
+        degradation.setJournalError(StorageError(.full, "journal"))
+        degradation.setFlushError(StorageError(.io, "flush"))
         hang(&degradation, at: 500, for: .seconds(6))
-        degradation.noteSpace(0, reserve: 100)
-        degradation.noteBackend("notice")
+        degradation.updateFreeSpace(0, reserve: 100)
+        degradation.setBackendNotice("notice")
         #expect(reports("journal"))
-        degradation.noteJournal(nil)
+        degradation.setJournalError(nil)
         #expect(reports("flush"))
         #expect(degradation.reasonBesidesHang(isBallastShort: true)?.message == "flush")
-        degradation.noteFlush(nil)
+        degradation.setFlushError(nil)
         #expect(reports("the backend has not finished a write for 6 s"))
         #expect(degradation.reasonBesidesHang(isBallastShort: true) == nil)
         hang(&degradation, at: 1_000, for: nil)
         #expect(reports("the disk is full"))
         #expect(reports("the disk is nearly full", isBallastShort: false))
-        degradation.noteSpace(125, reserve: 100)
+        degradation.updateFreeSpace(125, reserve: 100)
         #expect(reports("notice", isBallastShort: false))
-        degradation.noteBackend("")
+        degradation.setBackendNotice("")
         #expect(degradation.reason(isBallastShort: false) == nil)
     }
 
-    @Test func `the disk is low from below the reserve until a quarter more is free`() {
+    @Test func `the disk becomes low below the reserve and recovers at a quarter above it`() {
         var degradation = Degradation(path: "data")
         var isLow: [Bool] = []
         for bytes: UInt64 in [100, 99, 124, 125, 100] {
-            degradation.noteSpace(bytes, reserve: 100)
+            degradation.updateFreeSpace(bytes, reserve: 100)
             isLow.append(degradation.isDiskLow(isBallastShort: false))
         }
         #expect(isLow == [false, true, true, false, false])
     }
 
-    @Test func `the reserve is enough once most of the data is deleted`() {
+    @Test func `a low disk recovers at the reserve itself once most of the data is deleted`() {
         var degradation = Degradation(path: "data")
         let steps: [(free: UInt64, stored: UInt64)] = [
             (99, 10), (89, 20), (110, 10), (99, 9), (100, 9), (99, 9), (110, 9),
         ]
         var (isLow, isLowAfterDeletes): ([Bool], [Bool]) = ([], [])
         for step in steps {
-            degradation.noteSpace(step.free, reserve: 100, stored: step.stored)
+            degradation.updateFreeSpace(step.free, reserve: 100, stored: step.stored)
             isLow.append(degradation.isDiskLow(isBallastShort: false))
             isLowAfterDeletes.append(degradation.isLowAfterDeletes)
         }
@@ -61,7 +61,7 @@ import Testing
 
     @Test func `a low disk reports its current free space and the amount that it needs`() {
         var degradation = Degradation(path: "data")
-        for megabytes: UInt64 in [37, 159] { degradation.noteSpace(megabytes << 20, reserve: 128 << 20) }
+        for megabytes: UInt64 in [37, 159] { degradation.updateFreeSpace(megabytes << 20, reserve: 128 << 20) }
         let message = degradation.reason(isBallastShort: false)?.message
         #expect(message?.contains("159 MiB are free, and writes resume at 160 MiB") == true)
     }
@@ -69,15 +69,15 @@ import Testing
     @Test func `the disk is not merely low if the journal fails, or a flush fails for another reason`() {
         var degradation = Degradation(path: "data")
         #expect(degradation.isDiskLow(isBallastShort: true))
-        degradation.noteFlush(StorageError(.readOnly, "flush"))
+        degradation.setFlushError(StorageError(.readOnly, "flush"))
         #expect(!degradation.isDiskLow(isBallastShort: true))
-        degradation.noteFlush(StorageError(.full, "flush"))
+        degradation.setFlushError(StorageError(.full, "flush"))
         #expect(degradation.isDiskLow(isBallastShort: false))
-        degradation.noteJournal(StorageError(.full, "journal"))
+        degradation.setJournalError(StorageError(.full, "journal"))
         #expect(!degradation.isDiskLow(isBallastShort: true))
     }
 
-    @Test func `a batch hangs once it exceeds its timeout, which is checked twice a second`() {
+    @Test func `a batch is reported as hung after its timeout, which is checked twice a second`() {
         var degradation = Degradation(path: "data")
         hang(&degradation, at: 500, for: .seconds(5))
         #expect(!degradation.isBackendBlocked)

@@ -7,7 +7,9 @@ import Testing
 /// The file `.kv/backend`, as release 0.3.0 writes it.
 @Suite struct DirectoryMarkerTests {
     @Test(arguments: [(9, false, "9"), (9, true, "9 staged"), (8, true, "8 staged"), (5, true, "1 staged")])
-    func `the first line has the level and the place of the data`(level: Int, isStaged: Bool, format: String) throws {
+    func `the first line records the level and whether the data is staged`(level: Int, isStaged: Bool, format: String)
+        throws
+    {
         var mark = DirectoryMarker(type: "lmdb", identity: 0xABC, level: level)
         mark.isStaged = isStaged
         let text = "kv-data-folder \(format)\nbackend lmdb\nid 0000000000000abc\n"

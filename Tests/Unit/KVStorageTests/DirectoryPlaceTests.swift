@@ -14,7 +14,7 @@ import Testing
             atPath: path, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
     }
 
-    @Test("a directory may be a link or lie behind one", arguments: ["link", "link/worker1", "link/a/b"])
+    @Test("a data directory may be a symlink or be located under one", arguments: ["link", "link/worker1", "link/a/b"])
     func links(name: String) throws {
         let place = try TestDirectory(isCreated: false)
         let real = DataDirectory.canonicalPath(of: place.path)
@@ -33,7 +33,7 @@ import Testing
         #expect(try DataDirectory.storedBackendType(of: old) == "fake")
     }
 
-    @Test("a link whose disk is not mounted makes no new directory", arguments: ["link", "link/worker1"])
+    @Test("a symlink to an unmounted disk does not create a new directory", arguments: ["link", "link/worker1"])
     func missingDisk(name: String) throws {
         let place = try TestDirectory(isCreated: false)
         try makeDirectory(place.path)
@@ -44,7 +44,7 @@ import Testing
         #expect(!files.fileExists(atPath: "\(place.path)/disk"))
     }
 
-    @Test func `a link inside a data directory is refused`() throws {
+    @Test func `a symlink inside a data directory is rejected`() throws {
         let place = try TestDirectory(isCreated: false)
         try DataDirectory(path: place.path, backendType: "fake").release()
         try files.moveItem(atPath: "\(place.path)/.kv/journal", toPath: "\(place.path)-journal")
@@ -55,7 +55,7 @@ import Testing
         #expect(throws: StorageError.self) { try directory.journal.sync() }
     }
 
-    @Test func `a path is absolute, whether the directory is there or not`() throws {
+    @Test func `a path is absolute whether or not the directory exists`() throws {
         let here = DataDirectory.canonicalPath(of: ".")
         #expect(here.hasPrefix("/") && !here.hasSuffix("/"))
         #expect(DataDirectory.canonicalPath(of: "no/such/folder/") == "\(here)/no/such/folder")

@@ -35,11 +35,12 @@ import Testing
         } == nil
     }
 
-    @Test func `a conversion is handed over once`() throws {
-        let note = ConversionMarker(identity: 7, position: 1, sourceType: "old", targetType: "new", partitions: 4)
+    @Test func `a power cut during a conversion's handover never leaves both directories usable`() throws {
+        let note = ConversionMarker(
+            identity: 7, journalPosition: 1, sourceType: "old", targetType: "new", partitions: 4)
         let disk = SimulatedDisk()
         try DataDirectory(path: "/old", backendType: "old", disk: disk, newIdentity: 7).release()
-        try DataDirectory.beginConversion(into: "/new", note: note, disk).lock.release()
+        try DataDirectory.beginConversion(into: "/new", marker: note, disk).lock.release()
         let start = disk.state.withLock { $0.image }
         func handOver(_ disk: SimulatedDisk) throws {
             guard try DataDirectory.conversionMarker(in: "/new", disk) != nil else { return }
@@ -65,7 +66,7 @@ import Testing
         #expect(before > 0 && between > 0 && after > 0)
     }
 
-    @Test func `what is being set aside stays whole, or is known to be in two parts`() throws {
+    @Test func `a power cut while data is set aside leaves it intact or marked as partly moved`() throws {
         let disk = SimulatedDisk()
         try DataDirectory(path: "/data", backendType: "lmdb", disk: disk, newIdentity: 7).release()
         try DataDirectory.writeText("content", "/data", "data.mdb", disk)
@@ -85,9 +86,9 @@ import Testing
                     halves += 1
                     try next(disk)
                 }
-                let isHere = try disk.names(in: "/data").contains("data.mdb")
+                let isHere = try disk.entryNames(in: "/data").contains("data.mdb")
                 let place = isHere ? "/data" : "/data/.kv-old-lmdb"
-                #expect(try disk.names(in: place).contains("data.mdb"), "after \(calls) calls")
+                #expect(try disk.entryNames(in: place).contains("data.mdb"), "after \(calls) calls")
                 let directory = try DataDirectory(path: place, backendType: "lmdb", disk: disk, newIdentity: nil)
                 #expect(directory.identity == 7, "after \(calls) calls")
                 directory.release()

@@ -26,7 +26,7 @@ import Testing
         return world.disk.state.withLock { $0.calls }
     }
 
-    @Test func `after any call that failed nothing is acknowledged that a power cut could take`() throws {
+    @Test func `after any failed disk call, no write that a power cut could lose is acknowledged`() throws {
         let calls = try Self.calls()
         var states = 0
         var poisoned = 0
@@ -50,7 +50,7 @@ import Testing
     }
 
     @Test(arguments: [1, 3])
-    func `a disk that is full for a while delays everything and loses nothing`(length: Int) throws {
+    func `a temporarily full disk delays writes and loses nothing`(length: Int) throws {
         let calls = try Self.calls()
         var states = 0
         var survived = 0
@@ -79,7 +79,7 @@ import Testing
         print("crash states: \(states) (full for \(length) of \(calls) calls, survived \(survived))")
     }
 
-    @Test func `after a commit of the backend failed nothing is acknowledged any more`() throws {
+    @Test func `no write is acknowledged after a backend commit fails`() throws {
         let world = try StorageWorld()
         try world.run([.put(0, "a"), .settle])
         world.backend.state.withLock { $0.failures = [StorageError(.poisoned, "a commit failed")] }
@@ -90,7 +90,7 @@ import Testing
         #expect(world.storage.durable == 1)
     }
 
-    @Test func `a journal that finds no room goes on in a segment that a flush has freed`() throws {
+    @Test func `a journal that is out of space continues in a segment that a flush has freed`() throws {
         let world = try StorageWorld()
         for number in 0..<150 { try world.run([.put(0, "k\(number)"), .commit, .journal, .events]) }
         #expect(try world.storage.statistics().journalSegments > 2)
@@ -105,7 +105,7 @@ import Testing
         #expect(world.storage.degradation == nil)
     }
 
-    @Test func `a slow disk fills the overlay and the backend gets nothing early`() throws {
+    @Test func `a slow disk fills the overlay, and the backend receives no write before it is durable`() throws {
         let world = try StorageWorld()
         for number in 0..<600 { try world.run([.put(number % 2, "k\(number)"), .commit, .tick, .flusher, .events]) }
         #expect(world.storage.isOverLimit)

@@ -20,7 +20,7 @@ import Testing
         for _ in 0..<4 { _ = search.step() }
     }
 
-    @Test func `values whose time is over are found, in partitions that may hold some`() throws {
+    @Test func `expired values are found in the partitions that may contain them`() throws {
         for index in 0..<20 { try put("k\(index)", partition: 1, expiresAt: index < 5 ? 0 : UInt64(index)) }
         try put("deleted", partition: 1, expiresAt: 1, value: nil)
         try put("never", partition: 2, expiresAt: 0)
@@ -33,7 +33,7 @@ import Testing
         try put("late", partition: 2, expiresAt: 3)
         round(search)
         #expect(names.found.count == 12 && !names.found.contains("late"))
-        search.mark(PartitionID(2))
+        search.scheduleSearch(PartitionID(2))
         round(search)
         #expect(names.found.filter { $0 == "late" }.count == 1)
         search.finish()
@@ -48,7 +48,7 @@ import Testing
         round(search)
         // A search would report this value.
         try put("unannounced", partition: 1, expiresAt: 1)
-        search.mark(PartitionID(1), dueAt: 60)
+        search.scheduleSearch(PartitionID(1), at: 60)
         time.now.store(49, ordering: .relaxed)
         round(search)
         #expect(names.found == [])
@@ -61,10 +61,10 @@ import Testing
         let now = Atomic<UInt64>(10)
     }
 
-    @Test func `a value is found that was flushed after its partition was looked at`() throws {
+    @Test func `a value that is flushed after its partition was searched is still found`() throws {
         let events = EventQueue()
         let storage = try CrashChecker.open(SimulatedDisk(), backend, events)
-        let search = try #require(storage.expiry)
+        let search = try #require(storage.expirySearch)
         let key = try key("late")
         let record = Record(key: key, version: Version(ballot: .zero, sequence: 1), value: [1], expiresAt: 1)
         storage.put(PartitionID(1), key, record, replacing: nil)

@@ -29,7 +29,7 @@ final class FailingDisk: StorageDisk {
     func permissions(ofDirectory path: String) throws(StorageError) -> UInt32? {
         try disk.permissions(ofDirectory: path)
     }
-    func names(in directory: String) throws(StorageError) -> [String] { try disk.names(in: directory) }
+    func entryNames(in directory: String) throws(StorageError) -> [String] { try disk.entryNames(in: directory) }
     func open(_ path: String) throws(StorageError) -> any StorageFile { try disk.open(path) }
     func create(_ path: String, length: Int) throws(StorageError) -> any StorageFile {
         try change { () throws(StorageError) in try disk.create(path, length: length) }

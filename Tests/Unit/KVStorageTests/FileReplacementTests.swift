@@ -56,7 +56,7 @@ import Testing
                 if step == images.count - 1 { #expect(found == new) }
                 try FileReplacement.write([3], to: "/file", on: restarted)
                 #expect(try content("/file", on: restarted) == [3])
-                #expect(try restarted.names(in: "/") == ["file"])
+                #expect(try restarted.entryNames(in: "/") == ["file"])
             }
         }
         #expect(seen == [old, new])
@@ -68,14 +68,14 @@ import Testing
         disk.state.withLock { $0.failing = $0.calls + call..<$0.calls + call + 1 }
         #expect(throws: StorageError.self) { try FileReplacement.write(new, to: "/file", on: disk) }
         #expect(try content("/file", on: disk) == (call == 5 ? new : old))
-        #expect(try disk.names(in: "/") == ["file"])
+        #expect(try disk.entryNames(in: "/") == ["file"])
     }
 
     @Test(arguments: [0, 3]) func `content of unknown length appears only at the commit`(parts: Int) throws {
         try inDirectory { directory in
             let replacement = try FileReplacement("\(directory)/file", suffix: ".part")
             for _ in 0..<parts { try replacement.append(new) }
-            #expect(try SystemDisk().names(in: directory) == ["file.part"])
+            #expect(try SystemDisk().entryNames(in: directory) == ["file.part"])
             try replacement.commit()
             #expect(try content("\(directory)/file") == (0..<parts).flatMap { _ in new })
         }

@@ -13,23 +13,25 @@ import Testing
     init() throws { place = try TestDirectory(isCreated: false) }
 
     @Test(arguments: [(0, 0), (1, 8), (10, 80), (50, 400), (60, 400), (UInt64.max, 400)] as [(UInt64, UInt64)])
-    func `after a batch there is rest for eight times as long, within its share`(took: UInt64, rest: UInt64) {
-        #expect(FlushPacing.rest(afterMilliseconds: took, part: 512, of: 5_120) == rest)
+    func `the pause after a batch is eight times its duration, up to its share of the limit`(took: UInt64, rest: UInt64)
+    {
+        #expect(FlushPacing.pause(afterBatchOf: took, operations: 512, outOf: 5_120) == rest)
     }
 
     @Test(arguments: [(0, 0), (1, 0), (1, 1), (7, 3)])
-    func `no flush rests longer than the bound`(part: Int, whole: Int) {
+    func `no flush pauses longer than the limit`(part: Int, whole: Int) {
         #expect(
-            FlushPacing.rest(afterMilliseconds: 100_000, part: part, of: whole) <= FlushPacing.longestMilliseconds)
+            FlushPacing.pause(afterBatchOf: 100_000, operations: part, outOf: whole)
+                <= FlushPacing.maxTotalPauseMilliseconds)
     }
 
-    @Test func `what was rested between batches is not rested again afterwards`() {
-        #expect(FlushPacing.rest(afterFlushOf: 100, pausedMilliseconds: 0) == 800)
-        #expect(FlushPacing.rest(afterFlushOf: 500, pausedMilliseconds: 400) == 400)
-        #expect(FlushPacing.rest(afterFlushOf: 1_000, pausedMilliseconds: 900) == 0)
-        #expect(FlushPacing.rest(afterFlushOf: 60_000, pausedMilliseconds: 1_000) == 3_000)
+    @Test func `pauses between batches are deducted from the pause after the flush`() {
+        #expect(FlushPacing.pause(afterFlushOf: 100, pausedMilliseconds: 0) == 800)
+        #expect(FlushPacing.pause(afterFlushOf: 500, pausedMilliseconds: 400) == 400)
+        #expect(FlushPacing.pause(afterFlushOf: 1_000, pausedMilliseconds: 900) == 0)
+        #expect(FlushPacing.pause(afterFlushOf: 60_000, pausedMilliseconds: 1_000) == 3_000)
         // Two clocks need not agree.
-        #expect(FlushPacing.rest(afterFlushOf: 10, pausedMilliseconds: 11) == 0)
+        #expect(FlushPacing.pause(afterFlushOf: 10, pausedMilliseconds: 11) == 0)
     }
 
     /// Flushes 30 records whose first batch, of seven, takes 20 ms or more, while changes of the given urgency wait
@@ -50,7 +52,7 @@ import Testing
             FlushJob(
                 generation: generation, digests: [:],
                 checkpoint: StorageCheckpoint(
-                    position: 30, directory: 1, seed: 1, partitions: StorageFixture.partitions),
+                    position: 30, directoryID: 1, digestSeed: 1, partitionCount: StorageFixture.partitions),
                 limits: FlushJob.Limits(operations: 7, bytes: 1 << 20)))
         flusher.raiseUrgency(urgency)
         backend.hasBatch.wait { $0 ? () : nil }
@@ -62,19 +64,19 @@ import Testing
         return (pausedMilliseconds, backend.putsByBatch)
     }
 
-    @Test func `between its batches a flush leaves the disk to the journal`() throws {
+    @Test func `a flush pauses between batches so that the journal can use the disk`() throws {
         let found = try flush(.none)
         #expect(found.pausedMilliseconds >= 8 * 19)
         #expect(found.puts == [7, 7, 7, 7, 2])
     }
 
-    @Test func `a flush behind which much waits does not rest`() throws {
+    @Test func `a flush with a large backlog does not pause`() throws {
         let found = try flush(.high)
         #expect(found.pausedMilliseconds == 0)
         #expect(found.puts == [7, 7, 7, 7, 2])
     }
 
-    @Test func `the most urgent flush takes more at a time`() throws {
+    @Test func `a flush of the highest urgency uses larger batches`() throws {
         let found = try flush(.highest)
         #expect(found.pausedMilliseconds == 0)
         #expect(found.puts == [7, 23])
@@ -93,7 +95,7 @@ import Testing
         return fixture
     }
 
-    @Test func `when nobody writes any more a flush does not rest`() throws {
+    @Test func `a flush does not pause once writes have stopped`() throws {
         let backend = FakeBackend()
         let fixture = try flushing(backend)
         let storage = fixture.storage
@@ -106,7 +108,7 @@ import Testing
         try storage.stop()
     }
 
-    @Test func `before clients are refused the storage says that it is urgent`() throws {
+    @Test func `the storage raises the flush urgency before it starts to reject writes`() throws {
         let backend = FakeBackend()
         let fixture = try flushing(backend)
         let storage = fixture.storage

@@ -21,7 +21,7 @@ import Testing
         #expect(!world.listing(world.old.path).contains { $0.hasPrefix(".kv-old") })
     }
 
-    @Test func `nothing is given up for a backend that keeps nothing`() throws {
+    @Test func `a conversion to a volatile backend is rejected and keeps the source`() throws {
         let world = try ConversionWorld()
         let before = try world.content(world.old.path, "old", world.oldBackend)
         #expect(code { try world.convert(to: "memory", stored: FakeBackendContent(durable: false)) } == .unsupported)
@@ -42,23 +42,23 @@ import Testing
         ).run(nodeNames: { _ in ["note"] }, report: { _ in })
     }
 
-    @Test func `a backend that does not open leaves the directory to another one`() throws {
+    @Test func `if the target backend fails to open, another backend can use the directory`() throws {
         let world = try ConversionWorld()
         #expect(code { try convertIntoNone(world, type: "other") } == .invalid)
-        #expect(!world.has(DataDirectory.convertingName, in: world.new.path))
+        #expect(!world.has(DataDirectory.convertingFileName, in: world.new.path))
         #expect(try world.convert().records == 20)
     }
 
-    @Test func `a backend that does not open leaves an interrupted conversion as it was`() throws {
+    @Test func `a backend that fails to open leaves an interrupted conversion unchanged`() throws {
         let world = try ConversionWorld()
         world.newBackend.altering = { if case .metadata = $0 { nil } else { $0 } }
         #expect(code { try world.convert() } == .damaged)
         #expect(code { try convertIntoNone(world, type: "new") } == .invalid)
-        #expect(world.has(DataDirectory.convertingName, in: world.new.path))
+        #expect(world.has(DataDirectory.convertingFileName, in: world.new.path))
         #expect(code { try world.convert(to: "other") } == .foreign)
     }
 
-    @Test func `where the data went is told although it is not there any more`() throws {
+    @Test func `the error names the conversion's target even after the target was deleted`() throws {
         let world = try ConversionWorld()
         try world.convert()
         try FileManager.default.removeItem(atPath: world.new.path)
@@ -71,7 +71,7 @@ import Testing
         #expect(code { try world.convert() } == .foreign, "there is nothing to convert")
     }
 
-    @Test func `the directory of a backend that keeps nothing has nothing to hand out`() throws {
+    @Test func `records cannot be read from the directory of a volatile backend`() throws {
         let place = try TestDirectory(isCreated: false)
         try DataDirectory(path: place.path, backendType: "memory").release()
         let stored = FakeBackendContent(durable: false)
@@ -80,7 +80,7 @@ import Testing
         #expect(code { try source.records(ConversionWorld.partitions) { _ in } } == .unsupported)
     }
 
-    @Test func `wherever it is interrupted, at most one directory opens, and the same call finishes it`() throws {
+    @Test func `after any interruption, at most one directory opens and a retry finishes the conversion`() throws {
         var calls = 0
         var (wasWhole, handedOver) = (false, 0)
         while !wasWhole {
@@ -89,18 +89,18 @@ import Testing
             let disk = FailingDisk(after: calls)
             do { try world.convert(disk: disk) } catch { #expect(disk.hasFailed, "\(error)") }
             wasWhole = !disk.hasFailed
-            let isGivenUp = world.has(DataDirectory.convertedName, in: world.old.path)
+            let isGivenUp = world.has(DataDirectory.convertedFileName, in: world.old.path)
             let isTaken = world.has(DataDirectory.markerName, in: world.new.path)
             #expect(opens(world.old.path, "old") == !isGivenUp, "after \(calls) calls")
-            if world.has(DataDirectory.convertingName, in: world.new.path) {
+            if world.has(DataDirectory.convertingFileName, in: world.new.path) {
                 #expect(opens(world.new.path, "new") == isTaken, "after \(calls) calls")
                 #expect(!isTaken || isGivenUp)
             }
-            if isGivenUp, !wasWhole, world.has(DataDirectory.convertingName, in: world.new.path) {
+            if isGivenUp, !wasWhole, world.has(DataDirectory.convertingFileName, in: world.new.path) {
                 handedOver += 1
                 try checkOnlyTheSame(world)
             }
-            if !wasWhole, !isGivenUp || world.has(DataDirectory.convertingName, in: world.new.path) {
+            if !wasWhole, !isGivenUp || world.has(DataDirectory.convertingFileName, in: world.new.path) {
                 try world.convert()
             }
             #expect(try world.content(world.new.path, "new", world.newBackend) == before, "after \(calls) calls")
@@ -123,13 +123,13 @@ import Testing
         #expect(world.listing(world.new.path) == before)
     }
 
-    @Test func `a note that a conversion left behind does not outlive its data`() throws {
+    @Test func `a leftover conversion marker no longer applies once its data is set aside`() throws {
         let world = try ConversionWorld()
         try world.convert()
         // The state is as if the process had crashed before the last removal.
-        let identity = try DataDirectory.marker("\(world.new.path)/.kv/backend", SystemDisk()).identity
+        let identity = try DataDirectory.readMarker("\(world.new.path)/.kv/backend", SystemDisk()).identity
         let note = "\(identity) 1 old new \(ConversionWorld.partitions)"
-        try world.write(note, DataDirectory.convertingName, in: world.new.path)
+        try world.write(note, DataDirectory.convertingFileName, in: world.new.path)
         try DataDirectory.setAside(world.new.path)
         #expect(code { try world.convert() } == .foreign)
         let begun = try DataDirectory(path: world.new.path, backendType: "other")
@@ -137,7 +137,7 @@ import Testing
         #expect(begun.identity != identity)
     }
 
-    @Test func `metadata that is not read back as it was written stops it`() throws {
+    @Test func `metadata that reads back incorrectly aborts the conversion`() throws {
         for name in [StorageCheckpoint.stateName, StorageCheckpoint.digestName, "note", StorageCheckpoint.name] {
             for isLost in [true, false] {
                 let world = try ConversionWorld()

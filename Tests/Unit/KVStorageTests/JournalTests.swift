@@ -33,7 +33,7 @@ import Testing
     static func recover(_ files: SimulatedDisk, applied: UInt64 = 0) throws -> Found {
         var values: [UInt64: [UInt8]] = [:]
         let recovery = try JournalRecovery(
-            files: files.journal, directory: 7, segmentBytes: segmentBytes, applied: applied
+            files: files.journal, directoryID: 7, segmentBytes: segmentBytes, applied: applied
         ) {
             position, entry throws(StorageError) in
             if case .node(_, let bytes) = entry { values[position] = bytes }
@@ -50,7 +50,7 @@ import Testing
         try journal.write(&frames) { _ in }
     }
 
-    @Test func `what was written is found, in order, across segments`() throws {
+    @Test func `written entries are recovered in order across segments`() throws {
         let files = SimulatedDisk.withJournal()
         let journal = try Self.open(files)
         for first in stride(from: UInt64(1), through: 91, by: 10) {
@@ -87,14 +87,14 @@ import Testing
         let journal = try Self.open(files)
         try journal.addSpares()
         #expect(try files.journal.names().count == 2)
-        #expect(journal.allocatedSpace == Self.segmentBytes - SegmentHeader.length)
+        #expect(journal.preallocatedBytes == Self.segmentBytes - SegmentHeader.length)
         files.state.withLock { $0.filesLeft = 0 }
         for first in stride(from: UInt64(1), through: 191, by: 10) {
             try Self.write(journal, Self.frames(from: first, [10], padding: 100))
             try journal.release(upTo: first + 9)
         }
         let found = try Self.recover(files, applied: 199)
-        #expect(found.recovery.nextNumber > 3 && found.values == [200: Self.content(200, 100)])
+        #expect(found.recovery.nextSegmentNumber > 3 && found.values == [200: Self.content(200, 100)])
     }
 
     @Test func `all waiting frames become one write and one sync`() throws {
@@ -108,7 +108,7 @@ import Testing
         #expect(after.1 - before.1 == 1)
     }
 
-    @Test func `space is written with zeros ahead of short writes, once in a file's life`() throws {
+    @Test func `space is zero-filled ahead of short writes, only once per file`() throws {
         let files = SimulatedDisk.withJournal()
         let journal = try Self.open(files)
         func writes(_ first: UInt64, padding: Int) throws -> Int {
@@ -129,7 +129,7 @@ import Testing
         #expect(try writes(6, padding: 100_000) == 2)
     }
 
-    @Test func `what is read at open is durable before it counts`() throws {
+    @Test func `frames that are read at open are made durable before they are used`() throws {
         let files = SimulatedDisk.withJournal()
         let journal = try Self.open(files)
         try Self.write(journal, Self.frames(from: 1, [2]))
@@ -157,7 +157,7 @@ import Testing
         #expect(found.values.count == 2)
     }
 
-    @Test func `a bad frame with acknowledged frames behind it is corruption`() throws {
+    @Test func `a bad frame followed by acknowledged frames is corruption`() throws {
         let files = SimulatedDisk.withJournal()
         let journal = try Self.open(files)
         for first in [UInt64(1), 3, 5] { try Self.write(journal, Self.frames(from: first, [2])) }
@@ -186,7 +186,7 @@ import Testing
         }
     }
 
-    @Test func `what a recycled segment held before never comes back`() throws {
+    @Test func `the previous content of a recycled segment never reappears`() throws {
         let files = SimulatedDisk.withJournal()
         var journal = try Self.open(files)
         var position: UInt64 = 1
@@ -205,12 +205,12 @@ import Testing
         #expect(files.state.withLock { $0.image.created } < 12)
     }
 
-    @Test func `a frame of an earlier use of the file does not pass, even at the right position`() throws {
+    @Test func `a frame from an earlier use of the file is ignored, even at the right position`() throws {
         let files = SimulatedDisk.withJournal()
         _ = try Self.open(files)
         let frame = Self.frames(from: 1, [2])[0]
         for (number, count) in [(UInt64(1), 2), (2, 0)] {
-            let use = SegmentHeader(directory: 7, number: number, firstPosition: 1, length: Self.segmentBytes)
+            let use = SegmentHeader(directoryID: 7, number: number, firstPosition: 1, fileLength: Self.segmentBytes)
             let bytes = Array(frame.seal(salt: use.salt, durable: 0))
             files.corruptionSegment(1) {
                 $0.replaceSubrange(SegmentHeader.length..<SegmentHeader.length + bytes.count, with: bytes)
@@ -219,7 +219,7 @@ import Testing
         }
     }
 
-    @Test func `a full disk leaves the frames to be written again`() throws {
+    @Test func `frames that fail on a full disk are kept for a retry`() throws {
         let files = SimulatedDisk.withJournal()
         let journal = try Self.open(files)
         var frames = Self.frames(from: 1, [Int](repeating: 5, count: 30), padding: 200)[...]
@@ -227,10 +227,10 @@ import Testing
         for _ in 0..<3 {
             #expect { try journal.write(&frames) { _ in } } throws: { ($0 as? StorageError)?.code == .full }
         }
-        #expect(journal.durable == 0)
+        #expect(journal.durablePosition == 0)
         files.state.withLock { $0.isFull = false }
         try journal.write(&frames) { _ in }
-        #expect(journal.durable == 150)
+        #expect(journal.durablePosition == 150)
         #expect(try Self.recover(files).values.count == 150)
     }
 
@@ -243,17 +243,17 @@ import Testing
         #expect(try Self.recover(files, applied: 2).values.count == 2)
     }
 
-    @Test func `a failed sync is not tried again`() throws {
+    @Test func `a failed sync is not retried`() throws {
         let files = SimulatedDisk.withJournal()
         let journal = try Self.open(files)
         files.state.withLock { $0.failsNextSync = true }
         #expect { try Self.write(journal, Self.frames(from: 1, [1])) } throws: {
             ($0 as? StorageError)?.code == .poisoned
         }
-        #expect(journal.durable == 0)
+        #expect(journal.durablePosition == 0)
     }
 
-    @Test func `a segment whose number has no successor is corruption`() throws {
+    @Test func `a segment with the maximum possible number is corruption`() throws {
         let files = SimulatedDisk.withJournal()
         let journal = try Self.open(files)
         try Self.write(journal, Self.frames(from: 1, [2]))
@@ -261,12 +261,12 @@ import Testing
         #expect { try Self.recover(files) } throws: { ($0 as? StorageError)?.code == .damaged }
     }
 
-    @Test(arguments: [0, .max] as [UInt64]) func `a header with a number that no journal has is corruption`(
+    @Test(arguments: [0, .max] as [UInt64]) func `a header with an impossible segment number or position is corruption`(
         number: UInt64
     ) throws {
         for header in [
-            SegmentHeader(directory: 7, number: number, firstPosition: 1, length: Self.segmentBytes),
-            SegmentHeader(directory: 7, number: 1, firstPosition: number, length: Self.segmentBytes),
+            SegmentHeader(directoryID: 7, number: number, firstPosition: 1, fileLength: Self.segmentBytes),
+            SegmentHeader(directoryID: 7, number: 1, firstPosition: number, fileLength: Self.segmentBytes),
         ] {
             let files = SimulatedDisk.withJournal()
             let journal = try Self.open(files)

@@ -29,7 +29,7 @@ import Testing
     }
 
     private func flushPartly(_ storage: NodeStorage, _ backend: FakeBackend) {
-        let made = storage.makeJob()
+        let made = storage.makeFlushJob()
         var job = FlushJob(
             generation: made.generation, digests: made.digests, checkpoint: made.checkpoint,
             limits: FlushJob.Limits(operations: 4))
@@ -58,7 +58,7 @@ import Testing
         let fixture = try filled(backend)
         for number in 0..<9 { try fixture.storage.write(partition, try key("n\(number)"), 6, "v") }
         fixture.sync()
-        let expected = fixture.storage.digest(of: partition).total
+        let expected = fixture.storage.digest(of: partition).bucketSum
         if duringFlush { flushPartly(fixture.storage, backend) }
         fixture.crash()
         let lost = try key("k2")
@@ -66,14 +66,14 @@ import Testing
         reopened.state.withLock { $0.content.records[partition]?[lost] = nil }
         for _ in 0..<2 {
             let again = try StorageFixture(place, backend: reopened)
-            #expect(again.storage.digest(of: partition).total == expected)
+            #expect(again.storage.digest(of: partition).bucketSum == expected)
             #expect(try again.storage.everything(partition).count == 13)
             try again.storage.stop()
             reopened = reopened.reopened()
         }
     }
 
-    @Test func `records that were reverted together with their digest are noticed`() throws {
+    @Test func `records that were reverted together with their digest are detected`() throws {
         let backend = FakeBackend()
         let fixture = try filled(backend)
         let old = backend.state.withLock { $0.content }
@@ -103,13 +103,13 @@ import Testing
         #expect { _ = try StorageFixture(place, backend: reopened) } throws: { ($0 as? StorageError)?.code == .damaged }
     }
 
-    @Test func `a missing register is corrupt, not absent, until it is replaced`() throws {
+    @Test func `a missing transaction record is corrupt, not absent, until it is replaced`() throws {
         let backend = FakeBackend()
         let fixture = try filled(backend)
         fixture.storage.save(partition, Register(version: record(try key("k"), 9, "").version, entries: []))
         try fixture.storage.stop()
         var reopened = backend.reopened()
-        reopened.state.withLock { $0.content.metadata[.partition(partition)]?[BackendRegister.name(0)] = nil }
+        reopened.state.withLock { $0.content.metadata[.partition(partition)]?[BackendRegister.partName(0)] = nil }
         for sequence in [10, 11] as [UInt64] {
             let again = try StorageFixture(place, backend: reopened)
             #expect(throws: StorageError.self) { try again.storage.register(of: partition) }

@@ -12,7 +12,7 @@ import Testing
 
     init() throws { place = try TestDirectory(isCreated: false) }
 
-    @Test func `what is staged is read at once and durable after a commit`() throws {
+    @Test func `a staged write is readable immediately and durable after a commit`() throws {
         let fixture = try StorageFixture(place, backend: FakeBackend())
         let storage = fixture.storage
         try storage.write(partition, try key("a"), 1, "one")
@@ -38,7 +38,7 @@ import Testing
 
         let again = try StorageFixture(place, backend: backend.reopened())
         #expect(again.storage.view.active.isEmpty)
-        #expect(again.storage.flusher.flushes == 0)
+        #expect(again.storage.flusher.flushCount == 0)
         #expect(again.storage.appended == 52)
         #expect(again.storage.durable == 52)
         #expect(again.storage.state(of: partition) == state)
@@ -47,7 +47,7 @@ import Testing
         try again.storage.stop()
     }
 
-    @Test func `positions only grow over crashes and clean stops`() throws {
+    @Test func `positions only increase across crashes and clean stops`() throws {
         var backend = FakeBackend()
         var last: UInt64 = 0
         for round in 0..<6 {
@@ -180,7 +180,7 @@ import Testing
         try again.storage.stop()
     }
 
-    @Test func `a corrupt record can be replaced and the digest follows`() throws {
+    @Test func `a corrupt record can be replaced, and the digest is updated`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage
@@ -200,7 +200,7 @@ import Testing
         try again.storage.stop()
     }
 
-    @Test func `a corrupt digest is computed from the records, a corrupt state is refused`() throws {
+    @Test func `a corrupt digest is recomputed from the records, and a corrupt state is rejected`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         for number in 0..<5 { try fixture.storage.write(partition, try key("k\(number)"), 5, "v") }
@@ -219,7 +219,7 @@ import Testing
         }
     }
 
-    @Test func `after a flush the flusher rests for eight times as long, within bounds`() throws {
+    @Test func `after a flush the flusher pauses for eight times as long, within bounds`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage
@@ -249,7 +249,7 @@ import Testing
         try storage.stop()
     }
 
-    @Test func `a changed seed or partition count is noticed`() throws {
+    @Test func `a changed seed or partition count is detected`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         try fixture.storage.write(partition, try key("a"), 1, "v")
@@ -270,7 +270,7 @@ import Testing
         } throws: { ($0 as? StorageError)?.code == .foreign }
     }
 
-    @Test func `a backend that lost its content, or came from elsewhere, is refused`() throws {
+    @Test func `a backend that lost its content or belongs to another directory is rejected`() throws {
         let fixture = try StorageFixture(place, backend: FakeBackend())
         try fixture.storage.write(partition, try key("a"), 1, "v")
         try fixture.storage.stop()
@@ -286,7 +286,7 @@ import Testing
         }
     }
 
-    @Test func `the backend never waits for the backend's figures, but gets them in time`() throws {
+    @Test func `the storage never waits for the backend's statistics, which the flusher refreshes`() throws {
         let world = try StorageWorld()
         let first = try world.storage.statistics()
         #expect(first.backend.keys == 0)
@@ -299,7 +299,7 @@ import Testing
         #expect(world.storage.flusher.step() == .idle)
     }
 
-    @Test func `a backend that keeps nothing starts empty, at a higher position`() throws {
+    @Test func `a volatile backend starts empty, at a higher position`() throws {
         let fixture = try StorageFixture(place, backend: FakeBackend(durable: false))
         try fixture.storage.write(partition, try key("a"), 1, "v")
         fixture.sync()

@@ -7,7 +7,7 @@ import Testing
 @Suite struct OverlaySortingTests {
     /// Few different bytes and lengths, so that keys share prefixes, are prefixes of other keys, and end in zeros.
     @Test(arguments: [[], Array("a beginning/".utf8), [0, 0, 0, 0, 0, 0, 0, 0, 0]])
-    func `entries come in order of keys, whatever the keys share`(beginning: [UInt8]) {
+    func `entries are returned in key order, whatever prefixes the keys share`(beginning: [UInt8]) {
         var random = Randomness(11)
         for _ in 0..<300 {
             var partition = OverlayPartition()
@@ -26,7 +26,7 @@ import Testing
         }
     }
 
-    @Test func `keys of several kinds with long prefixes come in order`() {
+    @Test func `keys of several kinds with long prefixes are returned in order`() {
         var random = Randomness(12)
         let prefixes = ["{a}!p/0123456789abcdef/", "{a}!p/0123456789abcdee/", "{a}0/key:00000000", "{a}0/", "b"]
         var partition = OverlayPartition()
@@ -39,11 +39,13 @@ import Testing
     }
 
     @Test func `entries beyond the first table are found and replaced`() {
-        let keys = (0..<OverlayEntries.unshardedCount + 5_000).map { OverlayKey(Key(unchecked: Array("\($0)".utf8))) }
+        let keys = (0..<OverlayEntries.maxUnshardedCount + 5_000).map {
+            OverlayKey(Key(unchecked: Array("\($0)".utf8)))
+        }
         let value = OverlayEntry.record(Record(key: keys[0].key, version: .zero, value: [1]))
         var entries = OverlayEntries()
         #expect(keys.allSatisfy { entries[$0] == nil && entries.set($0, .purged) == nil })
-        #expect(keys.allSatisfy { entries.set($0, value)?.isDelete == true && entries[$0]?.bytes == 1 })
+        #expect(keys.allSatisfy { entries.set($0, value)?.isDelete == true && entries[$0]?.valueBytes == 1 })
         #expect(entries.count == keys.count)
         #expect(Set(entries.all.map(\.key)) == Set(keys))
     }

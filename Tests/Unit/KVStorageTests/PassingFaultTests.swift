@@ -14,7 +14,7 @@ import Testing
     init() throws { place = try TestDirectory(isCreated: false) }
 
     @Test(arguments: [.full, .readOnly, .inUse, .io] as [StorageError.Code])
-    func `a batch that the backend refuses is tried again until it is taken`(_ code: StorageError.Code) throws {
+    func `a batch that the backend rejects is retried until it succeeds`(_ code: StorageError.Code) throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage
@@ -23,14 +23,14 @@ import Testing
         storage.tick(nowMilliseconds: 1)
         storage.tick(nowMilliseconds: 100)
         fixture.wait { $0.degradation?.code == code }
-        fixture.wait { $0.flushed == 1 }
+        fixture.wait { $0.flushedPosition == 1 }
         #expect(storage.degradation == nil && storage.failure == nil)
         let key = try Key("a")
         #expect(backend.state.withLock { $0.content.records[partition]?[key] } != nil)
         try storage.stop()
     }
 
-    @Test func `a backend that doesn't come back from a batch is told of, until it does`() throws {
+    @Test func `a backend that hangs in a batch is reported until the batch completes`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage
@@ -48,12 +48,12 @@ import Testing
         fixture.wait { storage in
             now += 500
             storage.tick(nowMilliseconds: now)
-            return storage.flushed == 1 && storage.degradation == nil
+            return storage.flushedPosition == 1 && storage.degradation == nil
         }
         try storage.stop()
     }
 
-    @Test func `a failed commit never passes`() throws {
+    @Test func `a failed commit is a permanent failure`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage
@@ -62,12 +62,12 @@ import Testing
         storage.tick(nowMilliseconds: 1)
         storage.tick(nowMilliseconds: 100)
         fixture.wait { $0.failure?.code == .poisoned }
-        #expect(storage.flushed == 0)
+        #expect(storage.flushedPosition == 0)
         let error = #expect(throws: StorageError.self) { try storage.stop() }
         #expect(error?.code == .poisoned)
     }
 
-    @Test func `corruption that a batch runs into is no failure, and what is there can be read`() throws {
+    @Test func `corruption found by a batch does not fail the storage, and data remains readable`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage
@@ -82,7 +82,7 @@ import Testing
         #expect(error?.code == .damaged)
     }
 
-    @Test func `another program that is in the way for a moment is not worth a word`() throws {
+    @Test func `a backend that another process locks briefly is not reported as degraded`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage
@@ -90,12 +90,12 @@ import Testing
         try storage.write(partition, try Key("a"), 1, "v")
         storage.tick(nowMilliseconds: 1)
         storage.tick(nowMilliseconds: 100)
-        fixture.wait { $0.degradation != nil || $0.flushed == 1 }
+        fixture.wait { $0.degradation != nil || $0.flushedPosition == 1 }
         #expect(storage.degradation == nil)
         try storage.stop()
     }
 
-    @Test func `while a backend takes nothing, writes go on until the overlay is full, then others had better lead`()
+    @Test func `with a blocked backend, the storage accepts writes and is stuck once the overlay is full`()
         throws
     {
         let backend = FakeBackend()
@@ -130,7 +130,7 @@ import Testing
         try storage.stop()
     }
 
-    @Test func `room inside the backend's files counts as free`() throws {
+    @Test func `reusable space inside the backend's files counts as free`() throws {
         let backend = FakeBackend()
         var settings = StorageFixture.small
         settings.reserveBytes = 100

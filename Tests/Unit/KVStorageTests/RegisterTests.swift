@@ -28,7 +28,7 @@ import Testing
             entries: [Register.Entry(expected: expected, writes: writes), Register.Entry(expected: [], writes: [])])
     }
 
-    @Test func `what is encoded is decoded`() throws {
+    @Test func `a transaction record survives an encode and decode round trip`() throws {
         for register in [try register(1), Register(version: .zero, entries: [])] {
             let bytes = RegisterCodec.encode(register)
             #expect(bytes.withUnsafeBytes { RegisterCodec.decode($0) } == register)
@@ -48,7 +48,7 @@ import Testing
         }
     }
 
-    @Test func `the last register is there after crashes, flushes and stops`() throws {
+    @Test func `the latest transaction record survives crashes, flushes and stops`() throws {
         var fixture = try StorageFixture(place, backend: FakeBackend())
         #expect(try fixture.storage.register(of: partition) == nil)
         for (round, bytes) in [3, 700_000, 10, 3].enumerated() {
@@ -77,12 +77,12 @@ import Testing
         try fixture.storage.stop()
     }
 
-    @Test func `a corrupt register is told as such until another one is saved`() throws {
+    @Test func `a corrupt transaction record is reported as corrupt until a new one is saved`() throws {
         let first = try StorageFixture(place, backend: FakeBackend())
         first.storage.save(partition, try register(1))
         try first.storage.stop()
         let backend = first.backend.reopened()
-        backend.state.withLock { _ = $0.corruptMetadata.insert(BackendRegister.name(0)) }
+        backend.state.withLock { _ = $0.corruptMetadata.insert(BackendRegister.partName(0)) }
         let second = try StorageFixture(place, backend: backend)
         #expect(throws: StorageError.self) { try second.storage.register(of: partition) }
         let next = try register(2)
@@ -91,18 +91,18 @@ import Testing
         second.crash()
     }
 
-    @Test func `a register without one of its parts is corrupt, not shorter`() throws {
+    @Test func `a transaction record with a missing part is corrupt, not shorter`() throws {
         let first = try StorageFixture(place, backend: FakeBackend())
         first.storage.save(partition, try register(1, bytes: 700_000))
         try first.storage.stop()
         let backend = first.backend.reopened()
-        backend.state.withLock { $0.content.metadata[.partition(partition)]?[BackendRegister.name(2)] = nil }
+        backend.state.withLock { $0.content.metadata[.partition(partition)]?[BackendRegister.partName(2)] = nil }
         let second = try StorageFixture(place, backend: backend)
         #expect(throws: StorageError.self) { try second.storage.register(of: partition) }
         second.crash()
     }
 
-    @Test func `a directory's records have transactions as a whole or not at all`() throws {
+    @Test func `the records read from a directory include each transaction completely or not at all`() throws {
         let world = try ConversionWorld()
         let directory = try DataDirectory(path: world.old.path, backendType: "old")
         let storage = try NodeStorage(
@@ -134,6 +134,6 @@ import Testing
         // Another backend gets all of it. The node continues with it as a member, and its leader resolves the
         // transactions.
         try world.convert()
-        #expect(try BackendRegister.register(world.newBackend.open(), partition)?.register.entries == entries)
+        #expect(try BackendRegister.readRegister(world.newBackend.open(), partition)?.register.entries == entries)
     }
 }

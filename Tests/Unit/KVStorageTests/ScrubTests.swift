@@ -34,7 +34,7 @@ import Testing
         }
     }
 
-    @Test func `a corrupt record is reported, and the statistics tell`() throws {
+    @Test func `a corrupt record is reported and counted in the statistics`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend, settings: settings)
         for number in 0..<50 { try fixture.storage.write(partition, try key("k\(number)"), 1, "v") }
@@ -55,7 +55,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `nothing is reported while everything changes, is purged and wiped`(atomic: Bool) throws {
+    func `concurrent writes, purges and wipes are not reported as corruption`(atomic: Bool) throws {
         let fixture = try StorageFixture(place, backend: FakeBackend(atomic: atomic), settings: settings)
         let storage = fixture.storage
         var randomness = Randomness(7)
@@ -96,7 +96,7 @@ import Testing
         try storage.stop()
     }
 
-    @Test func `while the overlay is full or the disk is, nothing is read`() throws {
+    @Test func `scrubbing pauses while the overlay or the disk is full`() throws {
         var settings = settings
         settings.overlayLimitBytes = 2_000
         let backend = FakeBackend()
@@ -125,8 +125,7 @@ import Testing
         #expect(scrub.step() == .ended)
     }
 
-    @Test func `a corrupt state is written anew, and a lost record shows in the digest once that is recomputed`() throws
-    {
+    @Test func `a corrupt state is rewritten, and a recomputed digest reflects a lost record`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend, settings: settings)
         let storage = fixture.storage
@@ -165,7 +164,7 @@ import Testing
         try storage.stop()
     }
 
-    @Test func `after many corrupt records were replaced the digest is right again, also the stored one`() throws {
+    @Test func `the stored digest is correct again after many corrupt records are replaced`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage

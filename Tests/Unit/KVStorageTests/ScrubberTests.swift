@@ -38,12 +38,12 @@ import Testing
     ) -> Scrubber {
         Scrubber(
             other ?? backend, partitions: 4, first: first, seed: StorageFixture.seed,
-            limits: Scrubber.Limits(bytesPerSecond: rate, passMilliseconds: pass), isFlushing: isFlushing
+            limits: Scrubber.Limits(bytesPerSecond: rate, passIntervalMilliseconds: pass), isFlushing: isFlushing
         ) { [reports] in reports.append($0) }
     }
 
     @Test(arguments: 0..<4)
-    func `corruption in a record that nobody reads is found within one pass`(first: Int) throws {
+    func `corruption in a record that no client reads is found within one pass`(first: Int) throws {
         try corruption("k7")
         try corruption("k20")
         var scrubber = scrubber(first: first)
@@ -59,7 +59,7 @@ import Testing
         #expect(scrubber.metrics.passes == 2)
     }
 
-    @Test func `no more is read than the rate allows, records and bytes together`() throws {
+    @Test func `reads stay within the rate limit, which counts both records and bytes`() throws {
         try put("large", partition: 3, value: String(repeating: "v", count: 300_000))
         let rate = 100_000
         var scrubber = scrubber(rate: rate)
@@ -75,7 +75,7 @@ import Testing
         #expect(clock.now >= UInt64((82 * Scrubber.recordCost + 600_000) * 1000 / rate) - 7_000)
     }
 
-    @Test func `a pass begins only some time after the one before, however little there is to read`() throws {
+    @Test func `passes are a minimum interval apart, however little there is to read`() throws {
         var scrubber = scrubber(rate: 1 << 30, pass: 60_000)
         let clock = ManualClock()
         clock.finishPass(&scrubber)
@@ -86,7 +86,7 @@ import Testing
         #expect(scrubber.step(now: 60_000) == .worked)
     }
 
-    @Test func `what changes while a page is read is no corruption`() throws {
+    @Test func `a record that changes while its page is read is not reported as corrupt`() throws {
         let partition = PartitionID(1)
         let key = try key("k1")
         let changes: [[StorageOperation]] = [
@@ -112,7 +112,7 @@ import Testing
         }
     }
 
-    @Test func `an unavailable store is no corruption, and is read when it returns`() throws {
+    @Test func `an unavailable store is not reported as corrupt, and is read when it recovers`() throws {
         let (moving, clock) = (MovingBackend(backend), ManualClock())
         var scrubber = scrubber(moving)
         moving.failure.withLock { $0 = { _, _ in StorageError.unavailable("the server restarts") } }
@@ -124,7 +124,7 @@ import Testing
         #expect(reports.corrupt.isEmpty && reports.unreadable.isEmpty && reports.inconsistent.isEmpty)
     }
 
-    @Test func `a page that can't be read is taken apart, and the rest is read on`() throws {
+    @Test func `an unreadable page is split to isolate the bad record, and the scan continues`() throws {
         try corruption("k31")
         let bad = try key("k16")
         let moving = MovingBackend(backend)
@@ -153,7 +153,7 @@ import Testing
         #expect(scrubber.metrics.records > 26)
     }
 
-    @Test func `a partition that lost a record, or got an old one back, does not match its digest`() throws {
+    @Test func `a partition with a lost or reverted record does not match its digest`() throws {
         var scrubber = scrubber()
         let clock = ManualClock()
         clock.finishPass(&scrubber)
@@ -170,7 +170,7 @@ import Testing
         #expect(reports.corrupt.isEmpty)
     }
 
-    @Test func `nothing is compared while a flush may be amid its work, or when one came between`() throws {
+    @Test func `digests are not compared if a flush is in progress or ran during the scan`() throws {
         let gone = try key("k5")
         backend.state.withLock { $0.content.records[PartitionID(2)]?[gone] = nil }
         var scrubber = scrubber(isFlushing: { true })
@@ -200,7 +200,7 @@ import Testing
     }
 
     @Test(arguments: [StorageError.Code.closed, .poisoned])
-    func `it ends with the backend`(code: StorageError.Code) throws {
+    func `the scrubber stops when the backend is closed or poisoned`(code: StorageError.Code) throws {
         backend.state.withLock {
             $0.isClosed = code == .closed
             $0.isPoisoned = true
@@ -210,7 +210,7 @@ import Testing
         #expect(reports.passes.isEmpty && reports.corrupt.isEmpty && reports.unreadable.isEmpty)
     }
 
-    @Test func `the thread's loop waits for the rate, rests while paused, and ends when told to`() throws {
+    @Test func `the scrub thread obeys the rate limit, idles while paused, and exits on request`() throws {
         let time = SharedTime()
         let thread = try ScrubThread(scrubber(rate: Scrubber.recordCost), driver: .caller) {
             time.now.load(ordering: .relaxed)

@@ -56,7 +56,7 @@ import Testing
         #expect(opens(world.old.path, "old"))
     }
 
-    @Test func `a directory's data goes aside and another backend begins in its place`() throws {
+    @Test func `a directory's data is set aside, and another backend starts in its place`() throws {
         let place = try TestDirectory(isCreated: false)
         let identity = try makeDirectory(place.path)
         #expect(try DataDirectory.storedBackendType(of: place.path) == "lmdb")
@@ -66,7 +66,7 @@ import Testing
         #expect(try DataDirectory.storedBackendType(of: place.path) == "sqlite")
     }
 
-    @Test func `a claim keeps others out and is refused where data went or lives`() throws {
+    @Test func `the lock is exclusive, and is rejected for a directory that is open or was converted`() throws {
         let place = try TestDirectory(isCreated: false)
         _ = try makeDirectory(place.path)
         let exclusiveLock = try DataDirectory.exclusiveLock(place.path)
@@ -83,7 +83,7 @@ import Testing
         #expect(code { _ = try DataDirectory.exclusiveLock(world.old.path) } == .foreign, "the lock was given back")
     }
 
-    @Test func `wherever it is interrupted, opening the directory finishes it`() throws {
+    @Test func `opening the directory completes a move that was interrupted at any step`() throws {
         var calls = 0
         var wasWhole = false
         while !wasWhole {
@@ -112,7 +112,7 @@ import Testing
         #expect(calls > 10)
     }
 
-    @Test func `a second directory of the same kind gets a number`() throws {
+    @Test func `a second set-aside directory of the same backend type gets a numeric suffix`() throws {
         let place = try TestDirectory(isCreated: false)
         _ = try makeDirectory(place.path)
         try DataDirectory.setAside(place.path)

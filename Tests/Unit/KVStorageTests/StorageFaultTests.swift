@@ -12,7 +12,7 @@ import Testing
 
     init() throws { place = try TestDirectory(isCreated: false) }
 
-    @Test func `a failed sync poisons the storage for good`() throws {
+    @Test func `a failed sync poisons the storage permanently`() throws {
         let disk = SimulatedDisk()
         let fixture = try StorageFixture(place, disk: disk, backend: FakeBackend())
         let storage = fixture.storage
@@ -35,7 +35,7 @@ import Testing
         try again.storage.stop()
     }
 
-    @Test func `a full disk delays what is staged and loses nothing`() throws {
+    @Test func `a full disk delays staged writes and loses nothing`() throws {
         let disk = SimulatedDisk()
         let fixture = try StorageFixture(place, disk: disk, backend: FakeBackend())
         let storage = fixture.storage
@@ -54,7 +54,7 @@ import Testing
         try storage.stop()
     }
 
-    @Test func `a stop while the disk is full says so and keeps what was durable`() throws {
+    @Test func `stopping on a full disk reports the error and keeps durable writes`() throws {
         let disk = SimulatedDisk()
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, disk: disk, backend: backend)
@@ -69,7 +69,7 @@ import Testing
         try again.storage.stop()
     }
 
-    @Test func `a full backend is tried again until it takes the batch`() throws {
+    @Test func `a full backend is retried until it accepts the batch`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage
@@ -79,8 +79,8 @@ import Testing
         try storage.write(partition, try key("a"), 1, "v")
         storage.tick(nowMilliseconds: 1)
         storage.tick(nowMilliseconds: 100)
-        fixture.wait { $0.degradation != nil || $0.flushed == 1 }
-        fixture.wait { $0.flushed == 1 }
+        fixture.wait { $0.degradation != nil || $0.flushedPosition == 1 }
+        fixture.wait { $0.flushedPosition == 1 }
         #expect(storage.degradation == nil)
         #expect(backend.state.withLock { $0.failures.isEmpty })
         #expect(try storage.read(partition, try key("a")) != nil)
@@ -106,7 +106,7 @@ import Testing
         try again.storage.stop()
     }
 
-    @Test func `the overlay says when it is over its limit`() throws {
+    @Test func `the overlay reports when it is over its limit`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage
@@ -126,7 +126,7 @@ import Testing
         try storage.stop()
     }
 
-    @Test func `real files and threads keep up with each other`() throws {
+    @Test func `with real files and threads, sustained writes survive repeated crashes`() throws {
         var backend = FakeBackend(pageLimit: 1000)
         var settings = StorageFixture.small
         settings.segmentBytes = 256 << 10

@@ -66,7 +66,7 @@ final class StorageFixture {
         wait { storage in
             now += 100
             storage.tick(nowMilliseconds: now)
-            return (storage.flushed >= target && !storage.view.isFlushing && storage.view.active.isEmpty)
+            return (storage.flushedPosition >= target && !storage.view.isFlushing && storage.view.active.isEmpty)
                 || storage.failure != nil
         }
     }

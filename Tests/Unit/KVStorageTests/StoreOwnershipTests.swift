@@ -66,7 +66,7 @@ import Testing
     private let store = FakeBackend()
     private var ownership: StoreOwnership { StoreOwnership(of: store, partitions: 4) }
 
-    @Test func `of directories that claim a store together and restart at any step, at most one succeeds`() throws {
+    @Test func `at most one directory wins concurrent claims of a store, despite restarts at any step`() throws {
         var counts = [0, 0]
         for seed in 1...3_000 as ClosedRange<UInt64> {
             let store = FakeBackend()
@@ -84,7 +84,7 @@ import Testing
                 }
             }
             try #require(winners.count <= 1, "seed \(seed)")
-            #expect(try StoreOwnership(of: store, partitions: 0).content().owner == winners.first, "seed \(seed)")
+            #expect(try StoreOwnership(of: store, partitions: 0).inspect().owner == winners.first, "seed \(seed)")
             counts[winners.count] += 1
         }
         #expect(counts.allSatisfy { $0 > 100 }, "the schedules reach both outcomes: \(counts)")
@@ -94,28 +94,29 @@ import Testing
         let first = Stepper(store, 7)
         for _ in 0..<steps { _ = first.step() }
         try ownership.claim(for: 7)
-        #expect(try ownership.content().owner == 7)
+        #expect(try ownership.inspect().owner == 7)
         #expect(throws: StorageError.self) { try ownership.claim(for: 8) }
     }
 
     @Test func `a released store belongs to the directory in its checkpoint`() throws {
-        let checkpoint = StorageCheckpoint(position: 3, directory: 0x0102_0304_0506_0708, seed: 5, partitions: 4)
+        let checkpoint = StorageCheckpoint(
+            position: 3, directoryID: 0x0102_0304_0506_0708, digestSeed: 5, partitionCount: 4)
         try store.apply([.metadata(.node, StorageCheckpoint.name, checkpoint.bytes)])
-        try ownership.claim(for: checkpoint.directory)
+        try ownership.claim(for: checkpoint.directoryID)
         let error = #expect(throws: StorageError.self) { try ownership.claim(for: 9, adoptsData: true) }
-        #expect(error?.message == StoreOwnership.foreign.message)
+        #expect(error?.message == StoreOwnership.otherOwnerError.message)
         #expect(store.state.withLock { $0.batches.count } == 1)
     }
 
-    @Test func `data without an owner is refused untouched, unless the directory has run before`() throws {
+    @Test func `unowned data is rejected and left untouched, unless the directory has run before`() throws {
         try store.apply([.put(PartitionID(3), key("k"), record(key("k"), 1, "v"))])
         for identity in [nil, 7] as [UInt64?] {
             let error = #expect(throws: StorageError.self) { try ownership.check(for: identity) }
-            #expect(error?.message == StoreOwnership.notEmpty.message)
+            #expect(error?.message == StoreOwnership.notEmptyError.message)
         }
         #expect(throws: StorageError.self) { try ownership.claim(for: 7) }
         #expect(store.state.withLock { $0.batches.count } == 1)
         try ownership.claim(for: 7, adoptsData: true)
-        #expect(try ownership.content().owner == 7)
+        #expect(try ownership.inspect().owner == 7)
     }
 }

@@ -5,7 +5,7 @@ import Testing
 @testable import KVStorage
 
 @Suite struct UnappliedWritesTests {
-    private static let large = Reserves.standardUnit
+    private static let large = Reserves.defaultUnitBytes
     private let first = PartitionID(0)
     private let second = PartitionID(1)
     private let fixture: StorageFixture
@@ -30,24 +30,24 @@ import Testing
 
     private func put(_ write: KeyRecord) { fixture.storage.put(first, write.key, write.record, replacing: nil) }
 
-    private var total: Int { fixture.storage.unapplied.bytes { _, _ in true } }
+    private var total: Int { fixture.storage.unappliedWrites.bytes { _, _ in true } }
 
-    @Test func `a value counts from its transaction record until it is stored, also if it is listed again`() throws {
+    @Test func `a transaction's value counts as unapplied until it is stored, even if it is listed again`() throws {
         let (early, late) = (try write(1, bytes: Self.large), try write(2, bytes: 10))
         save([early, late], in: first)
         #expect(total == Self.large + 10)
         put(late)
         save([early, late], in: first)
-        #expect(total == Self.large && fixture.storage.unapplied.contains(early.record.version, in: first))
+        #expect(total == Self.large && fixture.storage.unappliedWrites.contains(early.record.version, in: first))
         put(early)
         save([early, late], in: first)
-        #expect(total == 0 && !fixture.storage.unapplied.contains(early.record.version, in: first))
+        #expect(total == 0 && !fixture.storage.unappliedWrites.contains(early.record.version, in: first))
     }
 
-    @Test func `the next transaction record or a wipe ends it`() throws {
+    @Test func `the next transaction record or a wipe clears the unapplied writes`() throws {
         save([try write(1, bytes: Self.large)], in: first)
         save([try write(1, bytes: 2 * Self.large, leader: 2)], in: second)
-        #expect(fixture.storage.unapplied.bytes { $1 == NodeID(2) } == 2 * Self.large)
+        #expect(fixture.storage.unappliedWrites.bytes { $1 == NodeID(2) } == 2 * Self.large)
         save([try write(2, bytes: 10)], in: first)
         #expect(total == 2 * Self.large)
         fixture.storage.wipe(second)

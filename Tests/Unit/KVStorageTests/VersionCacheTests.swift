@@ -16,7 +16,7 @@ import Testing
         Version(ballot: Ballot(counter: 7, node: NodeID(3)), sequence: sequence)
     }
 
-    @Test func `what it says is what was noted last, however often keys take each other's place`() throws {
+    @Test func `the cache returns only the latest version, however often keys evict each other`() throws {
         let cache = VersionCache(partitions: 4)
         var noted: [Int: [Key: Version]] = [:]
         var random = SystemRandomNumberGenerator()
@@ -26,7 +26,7 @@ import Testing
             let key = try key("k\(Int.random(in: 0..<60_000, using: &random))")
             switch Int.random(in: 0..<20_000, using: &random) {
             case 0:
-                cache.forget(partition)
+                cache.forgetPartition(partition)
                 noted[partition] = [:]
             case 1..<3_000:
                 cache.forget(partition, key)
@@ -43,7 +43,7 @@ import Testing
         #expect(told > 1_000)
     }
 
-    @Test func `a backend is not asked again for what a record replaces`() throws {
+    @Test func `the version of a record being replaced needs no second backend lookup`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage
@@ -67,7 +67,7 @@ import Testing
     }
 
     /// A recomputed digest includes the record as unreadable, and exactly that must be subtracted when it is replaced.
-    @Test func `what is corrupt or gone when a digest is computed anew is forgotten`() throws {
+    @Test func `recomputing a digest evicts corrupt and missing records from the cache`() throws {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage

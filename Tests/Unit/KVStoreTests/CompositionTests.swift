@@ -10,7 +10,7 @@ import Testing
         try #require(throws: StoreNode.Failure.self) { try make() }.description
     }
 
-    @Test func `values get the validation of a file, and each problem names its argument`() throws {
+    @Test func `arguments are validated like a configuration file, and each error names its argument`() throws {
         let data = StoreNode.Backend.lmdb("data")
         let cases: [(start: String, part: String, make: () throws -> StoreNode)] = [
             ("members[0]", "1 to 63 characters", { try StoreNode("No Name", backend: data) }),

@@ -27,7 +27,7 @@ import Testing
     private static let few: [String: OptionValue] = ["cluster.partitions": 4]
     private static let quiet = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 
-    @Test func `an instance leaves, or learns why it cannot, and the others stay in service`() async throws {
+    @Test func `a node is decommissioned or reports why it cannot be, and its peers stay in service`() async throws {
         try await withTestCluster(nodes: 4, settings: Self.few) { cluster in
             let (leaving, others) = (cluster.nodes[0], cluster.nodes.dropFirst())
             for node in cluster.nodes { try await node.waitUntilReady() }
@@ -55,7 +55,7 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `a node waits for the holders of locks and sessions, however its group ends`(fails: Bool) async throws {
+    func `a node waits for lock and session holders, however its service group exits`(fails: Bool) async throws {
         let (site, journal) = (try Site(), Journal())
         let (node, ttl) = (try site.node(), Duration.seconds(3_600))
         let cleanUp: @Sendable () async throws -> Void = {
@@ -95,7 +95,7 @@ import Testing
         #expect(try await node.withStore { try await $0.count(prefix: "held/") } == 0)
     }
 
-    @Test func `a node stops without a holder that does not return, and leaves its lock alone`() async throws {
+    @Test func `a node stops even if a lock holder never returns, and does not release the lock`() async throws {
         let site = try Site()
         let node = try site.node()
         let running = Task { try await node.run() }
@@ -115,8 +115,7 @@ import Testing
         }
     }
 
-    @Test func `one instance leads at a time, and its successor follows a stop, a lost lock or an error`() async throws
-    {
+    @Test func `there is one leader at a time, and leadership ends on a stop, a lost lock or an error`() async throws {
         let (site, journal) = (try Site(), Journal())
         try await site.node().withStore { store in
             func join(_ name: String, ttl: Duration) -> (LeaderElection, Task<Void, any Error>) {

@@ -14,7 +14,8 @@ import Testing
         let value = Atomic(false)
     }
 
-    @Test func `it runs in a service group, logs to its logger, and leaves signals and limits alone`() async throws {
+    @Test func `a node runs in a service group, uses the given logger, and changes no signals or limits`() async throws
+    {
         func processState() -> [UInt] {
             var limit = rlimit()
             getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
@@ -180,7 +181,7 @@ import Testing
         }
     }
 
-    @Test func `a corrupt node rebuilds itself, and its host keeps the same client`() async throws {
+    @Test func `a corrupt node rebuilds itself, and the host application keeps the same client`() async throws {
         let faults = FaultyBackend.Faults()
         try await withTestCluster(
             backend: { $0.hasSuffix("node3") ? .init(faults.factory(), path: $0) : .lmdb($0) },
@@ -198,7 +199,7 @@ import Testing
         }
     }
 
-    @Test func `a call ends at its timeout or its cancellation although the node is blocked`() async throws {
+    @Test func `a call returns on timeout or cancellation even if the node is blocked`() async throws {
         let (site, faults) = (try Site(), FaultyBackend.Faults())
         let node = try site.node(backend: .init(faults.factory(), path: site.path))
         try await node.withStore { store in

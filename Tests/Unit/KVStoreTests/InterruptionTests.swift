@@ -65,7 +65,7 @@ private let receivedSignals = Atomic(0)
         #expect(values == ["value", nil])
     }
 
-    @Test func `a node from a configuration file continues with the data of one from values`() async throws {
+    @Test func `a node configured from a file reuses the data of a node configured in code`() async throws {
         let site = try Site()
         let (node, path) = (try site.node(), site.directory.path + "/cluster.json")
         try await node.withStore { _ = try await $0.put("key", "value") }
@@ -74,7 +74,7 @@ private let receivedSignals = Atomic(0)
         #expect(try await fromFile.withStore { try await $0.get("key", as: String.self) } == "value")
     }
 
-    @Test func `the host's handlers still get the signals of a crash`() async {
+    @Test func `the host application's handlers still receive crash signals`() async {
         await #expect(processExitsWith: .success) {
             let signals = [SIGBUS, SIGSEGV, SIGFPE, SIGABRT]
             for number in signals { signal(number) { _ in receivedSignals.add(1, ordering: .relaxed) } }

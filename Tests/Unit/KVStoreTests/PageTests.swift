@@ -44,7 +44,7 @@ import UnixSignals
         return election
     }
 
-    @Test func `the page shows this code`() throws {
+    @Test func `the examples in the library documentation match this code`() throws {
         let page = try String(contentsOf: Repository.root.appending(path: "docs/library.md"), encoding: .utf8)
         let code = try String(contentsOfFile: #filePath, encoding: .utf8).filter { !$0.isWhitespace }
         let examples = page.components(separatedBy: "```swift\n").dropFirst(2).map {

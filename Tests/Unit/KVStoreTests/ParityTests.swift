@@ -188,7 +188,7 @@ import Testing
         }
     }
 
-    @Test func `a lock excludes holders of both kinds`() async throws {
+    @Test func `a lock is exclusive across in-process and HTTP clients`() async throws {
         try await withTestCluster { cluster in
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for store in cluster.nodes.map(\.store) + [cluster.store] {

@@ -58,7 +58,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `a view follows transactions and outlasts an outage`(isLocal: Bool) async throws {
+    func `a view applies transactions atomically and survives an outage`(isLocal: Bool) async throws {
         try await withStore(isLocal) { store, cluster in
             _ = try await store.batch((0..<1_001).map { .put("{v}m\($0)", "") } + [.put("other", "")])
             // The two counters are on different pages of the listing.

@@ -85,7 +85,7 @@ import Testing
         }
     }
 
-    @Test func `an update keeps, sets or deletes, and passes on its closure's error`() async throws {
+    @Test func `an update keeps, sets or deletes the value, and rethrows its closure's error`() async throws {
         try await withTestCluster(nodes: 1) { cluster in
             for store in [cluster.nodes[0].store, cluster.store] {
                 try await store.update("key", as: Int.self, ttl: .seconds(600)) { _ in 1 }
@@ -126,7 +126,7 @@ import Testing
         #expect(connection.failures.withLock { $0 } == [.conflict])
     }
 
-    @Test func `an update that keeps conflicting ends at its timeout, and says why`() async throws {
+    @Test func `an update that keeps conflicting fails at its timeout and reports the cause`() async throws {
         let connection = FailingConnection(Array(repeating: .conflict, count: 10_000), timeout: .seconds(1))
         let error = try await storeError { try await StoreClient(connection).update("key", as: Int.self) { _ in 1 } }
         #expect(error.kind == .conflict && error.message.contains("until the timeout"))
@@ -155,12 +155,13 @@ private final class FailingConnection: StoreConnection {
     func ttl(_: String) throws(StoreError) -> Expiry? { throw unused }
     func setTTL(_: String, _: Duration?, _: StoreClient.Condition) throws(StoreError) -> Expiry? { throw unused }
     func batch(_: [BatchOperation]) throws(StoreError) -> [BatchResult] { throw unused }
-    func session(_: [SessionStep], ttl: Duration, within: Duration) throws(StoreError) -> [SessionStep.Result] {
+    func sendSessionSteps(_: [SessionStep], ttl: Duration, within: Duration) throws(StoreError) -> [SessionStep.Result]
+    {
         throw unused
     }
     func page(of: ListingRequest, after: String) throws(StoreError) -> ListingPage { throw unused }
     func scan(_ keys: KeySelection, deletes: Bool, total: inout Int) throws(StoreError) { throw unused }
-    func watch(_: WatchTarget, after: String?, _: Attempts) throws(StoreError) -> any WatchSource { throw unused }
+    func watch(_: WatchTarget, after: String?, _: RetryBudget) throws(StoreError) -> any WatchSource { throw unused }
 
     func transaction(
         if: [KVClient.Comparison], then: [BatchOperation], else: [BatchOperation]

@@ -56,7 +56,7 @@ import Testing
 
     /// Each impostor claims to be node 2, in a cluster that has a node 2.
     @Test(arguments: ["no certificate", "of another node", "of another authority"])
-    func `nobody else is let in`(impostor: String) async throws {
+    func `a peer without a valid certificate for its name is rejected`(impostor: String) async throws {
         let certificates = try Self.certificates(["node1", "node3"])
         let strangers = try Self.certificates(["node2"])
         try await withGroup { group in

@@ -48,7 +48,8 @@ import KVPeers
                 #expect(hello.level == level)
                 return hello.frame(kind, allocator: allocator)
             case .ping: return PeerControlFrame.ping(allocator: allocator)
-            case .rejected: return PeerControlFrame.rejected(PeerControlFrame.reason(content), allocator: allocator)
+            case .rejected:
+                return PeerControlFrame.rejected(PeerControlFrame.decodeRejectionReason(content), allocator: allocator)
             case .messages:
                 var messages: [PeerMessage] = []
                 #expect(try PeerCodec.decode(content, into: &messages) == 0)
@@ -58,7 +59,7 @@ import KVPeers
                 return frame.buffer
             case .piece:
                 let piece = try PeerPiece(ByteBuffer(bytes: content.dropFirst(0)))
-                var frame = piece.head(allocator: allocator)
+                var frame = piece.encodeHeader(allocator: allocator)
                 frame.writeImmutableBuffer(piece.part)
                 return frame
             }
@@ -84,7 +85,7 @@ import KVPeers
 
     /// A message without a golden frame could change unnoticed.
     @Test(arguments: ClusterLevel.oldest...ClusterLevel.newest)
-    func `there is a frame of every message`(level: Int) throws {
+    func `every message type has a golden frame`(level: Int) throws {
         var random = RandomMessages(seed: 1, level: level)
         let tags = Set(try random.everyCase().map { Array(try frame([$0]).readableBytesView)[5] })
         #expect(try Set(Self.messages(level).map { $0.bytes[5] }).isSuperset(of: tags))
@@ -92,8 +93,8 @@ import KVPeers
 
     private static let target = ProcessInfo.processInfo.environment["KV_WRITE_MESSAGES"].flatMap { Int($0) }
 
-    @Test(.enabled(if: target != nil)) func `writes one frame of every message for KV_WRITE_MESSAGES, a level`() throws
-    {
+    @Test(.enabled(if: target != nil))
+    func `writes a golden frame of every message for the level in KV_WRITE_MESSAGES`() throws {
         let level = try #require(Self.target)
         var lines = ""
         var tags: Set<UInt8> = []

@@ -34,7 +34,9 @@ import Testing
         }
     }
 
-    @Test(arguments: [7, 8]) func `a node with a low boot counter gets its mark from level 8 on`(level: Int)
+    @Test(arguments: [7, 8]) func `a node with a low boot counter receives its journal mark at level 8 and above`(
+        level: Int
+    )
         async throws
     {
         try await withGroup { group in

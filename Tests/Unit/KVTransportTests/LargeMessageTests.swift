@@ -25,7 +25,7 @@ import KVPeers
     }
 
     @Test(arguments: ClusterLevel.oldest...ClusterLevel.newest)
-    func `the largest value passes whole at every level`(level: Int) async throws {
+    func `the largest value is transferred intact at every level`(level: Int) async throws {
         try await withGroup { group in
             let first = TestNode(1, group: group)
             let second = TestNode(2, group: group)
@@ -43,7 +43,7 @@ import KVPeers
     }
 
     /// The receiver gets each small message before the large one, which was sent before all of them.
-    @Test func `small messages pass while a large one is under way`() async throws {
+    @Test func `small messages are delivered while a large one is in flight`() async throws {
         try await withGroup { group in
             let first = TestNode(1, group: group)
             let second = TestNode(2, group: group)
@@ -60,7 +60,7 @@ import KVPeers
         }
     }
 
-    @Test func `a queue full of large messages has room for small ones, and takes none twice`() throws {
+    @Test func `a queue full of large messages still accepts small ones, and queues no duplicates`() throws {
         let outbox = PeerOutbox(maximumBytes: 1_000, maximumLargeBytes: 3 << 20)
         outbox.open()
         let large = try (1...3).map { try Self.accept("k\($0)", bytes: 1 << 20 - 1_000) }
@@ -79,9 +79,9 @@ import KVPeers
         #expect(outbox.takeLarge() == nil)
     }
 
-    @Test func `pieces that don't fit together are refused`() throws {
+    @Test func `inconsistent pieces of a large frame are rejected`() throws {
         func piece(_ total: Int, _ offset: Int, _ count: Int) -> PeerPiece {
-            PeerPiece(total: total, offset: offset, part: ByteBuffer(repeating: 1, count: count))
+            PeerPiece(totalBytes: total, offset: offset, part: ByteBuffer(repeating: 1, count: count))
         }
         for wrong in [piece(10, 1, 2), piece(10, 0, 11), piece(10, 0, 0), piece(PeerCodec.maximumFrameLength, 0, 5)] {
             var assembly = IncomingLargeFrame()

@@ -34,7 +34,7 @@ import KVPeers
 
     private func takeFrame() -> [PeerMessage] {
         let messages = outbox.take()
-        outbox.release(messages.reduce(0) { $0 + PeerOutbox.cost(of: $1) })
+        outbox.release(messages.reduce(0) { $0 + PeerOutbox.memoryBytes(of: $1) })
         return messages
     }
 
@@ -57,7 +57,7 @@ import KVPeers
         }
     }
 
-    @Test func `a marker does not overtake the large register of its partition`() {
+    @Test func `an apply marker does not overtake its partition's large transaction record`() {
         let large = message(.register(register(2, bytes: 1 << 20)))
         _ = outbox.append([
             large, message(.apply(1..<2, mayWait: false)), message(.apply(1..<2, mayWait: false), partition: 2),
@@ -78,7 +78,7 @@ import KVPeers
         #expect(sequences(frames.joined()).filter { $0 != 1_000 } == Array(1...300))
     }
 
-    @Test func `a full backlog has space for heartbeats and takes no message twice`() {
+    @Test func `a full backlog has space for heartbeats and queues no duplicates`() {
         #expect(outbox.append((1...500).map { accept($0) }).dropped > 0)
         #expect(outbox.isHalfFull)
         #expect(outbox.append((100...200).map { accept($0) } + [confirm(7)]).dropped == 0)
@@ -97,7 +97,7 @@ import KVPeers
         #expect(takeLarge() == [promise.identity])
         _ = outbox.append([promise])
         #expect(takeLarge().isEmpty)
-        for _ in 0..<LargeMessageQueue.rememberedTicks { outbox.tick() }
+        for _ in 0..<LargeMessageQueue.sentRetentionTicks { outbox.tick() }
         _ = outbox.append([promise])
         #expect(takeLarge() == [promise.identity])
     }
@@ -113,7 +113,7 @@ import KVPeers
         #expect(takeLarge() == kept.map(\.identity))
     }
 
-    @Test func `a replica's answer follows all earlier responses`() {
+    @Test func `the response to a replica request is sent after all earlier responses`() {
         let small = (1...30 as ClosedRange<UInt64>).map {
             PeerMessage.reply(id: $0, .application(.init(repeating: 0, count: 10_000)))
         }

@@ -24,7 +24,9 @@ import Testing
         return (messages, corrupt)
     }
 
-    @Test(arguments: 0..<200 as Range<UInt64>) func `every message comes out as it went in`(seed: UInt64) throws {
+    @Test(arguments: 0..<200 as Range<UInt64>) func `every message survives an encode and decode round trip`(
+        seed: UInt64
+    ) throws {
         var random = RandomMessages(seed: seed)
         let messages = random.everyCase()
         let frames = frames(messages)
@@ -34,7 +36,7 @@ import Testing
         #expect(decoded.messages.map(Compared.init) == messages.map(Compared.init), "seed \(seed)")
     }
 
-    @Test func `no message is longer than it was measured`() {
+    @Test func `no encoded message exceeds its computed length`() {
         var random = RandomMessages(seed: 1)
         for message in random.everyCase() {
             let frame = frames([message])[0]
@@ -43,7 +45,7 @@ import Testing
         }
     }
 
-    @Test func `a message that was cut off anywhere is an error`() {
+    @Test func `a message truncated at any offset is an error`() {
         var random = RandomMessages(seed: 2)
         for message in random.everyCase() {
             let bytes = content(frames([message])[0])
@@ -53,7 +55,8 @@ import Testing
         }
     }
 
-    @Test(arguments: 0..<20 as Range<UInt64>) func `flipped bits are an error or another message`(seed: UInt64) {
+    @Test(arguments: 0..<20 as Range<UInt64>) func `flipped bits produce an error or a different message`(seed: UInt64)
+    {
         var random = RandomMessages(seed: seed)
         for message in random.everyCase() {
             let bytes = content(frames([message])[0])
@@ -73,7 +76,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 0..<20 as Range<UInt64>) func `random bytes never stop the process`(seed: UInt64) {
+    @Test(arguments: 0..<20 as Range<UInt64>) func `random bytes never crash the process`(seed: UInt64) {
         var random = RandomMessages(seed: seed)
         for _ in 0..<500 {
             var bytes = random.bytes(300)
@@ -82,13 +85,13 @@ import Testing
         }
     }
 
-    @Test func `a count larger than the frame is refused before anything is allocated`() {
+    @Test func `a count larger than the frame is rejected before anything is allocated`() {
         // A request for keys that claims four billion partitions.
         let bytes: [UInt8] = [65, 1, 0, 0, 0, 0, 0, 0, 0, 255, 255, 255, 255]
         #expect(throws: PeerCodecError.truncated) { try decode(bytes) }
     }
 
-    @Test func `an invalid key is refused`() throws {
+    @Test func `an invalid key is rejected`() throws {
         let header = Header(epoch: 1, ballot: .zero, purgeEpoch: 0)
         for (bytes, expected) in [
             ([], KeyError.empty), ([65, 0], .containsNUL), ([0xFF], .notUTF8),
@@ -113,7 +116,7 @@ import Testing
         }
     }
 
-    @Test func `an unknown message kind is refused`() {
+    @Test func `an unknown message kind is rejected`() {
         #expect(throws: PeerCodecError.unknownTag(.message, 100)) { try decode([100]) }
         #expect(throws: PeerCodecError.unknownTag(.message, 0x80 | 100)) { try decode([0x80 | 100]) }
     }
@@ -135,7 +138,7 @@ import Testing
                 == expected.map { Compared(message: .machine(PartitionID(1), header, $0)) })
     }
 
-    @Test func `nothing of a frame that can't be read as a whole is kept`() throws {
+    @Test func `no message is kept from a frame that fails to decode`() throws {
         var random = RandomMessages(seed: 3)
         let bytes = content(frames(random.everyCase())[0])
         var messages = random.everyCase()
@@ -146,7 +149,7 @@ import Testing
         #expect(messages.count == before)
     }
 
-    @Test func `what several messages have in common is said once`() throws {
+    @Test func `a header that consecutive messages share is encoded only once`() throws {
         var random = RandomMessages(seed: 5)
         let (header, other) = (random.header(), random.header())
         let key = try Key("key")
@@ -165,7 +168,7 @@ import Testing
         #expect(frame.buffer.readableBytes == 5 + whole.reduce(0, +))
     }
 
-    @Test func `keys and versions say what is new in them`() throws {
+    @Test func `keys and versions are delta-encoded`() throws {
         let ballots = [1, 1, 2, 2, 1].map { Ballot(counter: $0, node: NodeID(3)) }
         let versions = zip(ballots, [5, 4, 300, .max, 1]).map { Version(ballot: $0, sequence: $1) }
         let keys = try ["user/1001", "user/1002", "user/1002", "user/10", "uü"].map { try Key($0) }
@@ -187,7 +190,7 @@ import Testing
         #expect(frames([messages[0]])[0].readableBytes == 5 + length)
     }
 
-    @Test func `records come out whole, with and without what is optional`() throws {
+    @Test func `records survive a round trip with and without their optional fields`() throws {
         let header = Header(epoch: 1, ballot: .zero, purgeEpoch: 0)
         let key = try Key("key")
         let version = Version(ballot: Ballot(counter: .max, node: NodeID(.max)), sequence: .max)
@@ -202,7 +205,7 @@ import Testing
     }
 
     /// A byte or two can stand for a long key, so a frame of such references must not exhaust memory.
-    @Test func `a frame of nothing but repeated keys is refused`() throws {
+    @Test func `a frame that expands to too many repeated keys is rejected`() throws {
         let header = Header(epoch: 1, ballot: .zero, purgeEpoch: 0)
         let key = try Key(String(repeating: "k", count: 480))
         let start = content(frames([.machine(PartitionID(1), header, .query(round: 1, key))])[0])
@@ -212,7 +215,7 @@ import Testing
         #expect(throws: PeerCodecError.malformed(.message)) { try decode(start + many) }
     }
 
-    @Test func `what only repeats needs something before it`() throws {
+    @Test func `a back-reference with nothing to refer to is rejected`() throws {
         let header = Header(epoch: 1, ballot: .zero, purgeEpoch: 0)
         let confirm = PeerMessage.machine(PartitionID(1), header, .confirm(round: 7))
         let repeated = content(frames([confirm, confirm])[0]).suffix(9)
@@ -233,7 +236,7 @@ import Testing
         #expect(throws: PeerCodecError.unknownTag(.version, 3)) { try decode(walked) }
     }
 
-    @Test func `many messages become frames of bounded length`() throws {
+    @Test func `many messages are split into frames of bounded length`() throws {
         let header = Header(epoch: 1, ballot: .zero, purgeEpoch: 0)
         let key = try Key("key")
         let record = Record(key: key, version: .zero, value: [UInt8](repeating: 7, count: 10_000))

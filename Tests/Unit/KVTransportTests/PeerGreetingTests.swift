@@ -23,27 +23,27 @@ import Testing
         }
     }
 
-    @Test func `another cluster is turned away`() async throws {
+    @Test func `a peer from another cluster is rejected`() async throws {
         try await resolution(to: hello(from: 1, to: 2, cluster: 8, boot: 5), rejected: "another cluster")
     }
 
-    @Test func `another incarnation is turned away`() async throws {
+    @Test func `a peer with another incarnation is rejected`() async throws {
         try await resolution(to: hello(from: 1, to: 2, incarnation: 2, boot: 5), rejected: "a different data directory")
     }
 
-    @Test func `a lower boot than in the list is turned away`() async throws {
+    @Test func `a boot counter lower than the one in the peer list is rejected`() async throws {
         try await resolution(to: hello(from: 1, to: 2, boot: 4), rejected: "rolled back")
     }
 
-    @Test func `an unknown node is turned away`() async throws {
+    @Test func `an unknown node is rejected`() async throws {
         try await resolution(to: hello(from: 9, to: 2, boot: 5), rejected: "not in this node's cluster map")
     }
 
-    @Test func `someone who looks for another node is turned away`() async throws {
+    @Test func `a greeting addressed to another node is rejected`() async throws {
         try await resolution(to: hello(from: 1, to: 3, boot: 5), rejected: "expected node 3")
     }
 
-    @Test(arguments: [4, ClusterLevel.newest + 1]) func `a level that this program doesn't know is turned away`(
+    @Test(arguments: [4, ClusterLevel.newest + 1]) func `a level that this binary does not support is rejected`(
         level: Int
     ) async throws {
         try await resolution(
@@ -51,7 +51,7 @@ import Testing
             rejected: "level \(level) is not supported")
     }
 
-    @Test func `a lower boot than an earlier connection showed is turned away`() async throws {
+    @Test func `a boot counter lower than that of an earlier connection is rejected`() async throws {
         try await withGroup { group in
             let node = TestNode(2, group: group)
             node.network.update(peers: [TestNode.unreachable(1)])
@@ -71,7 +71,7 @@ import Testing
         }
     }
 
-    @Test func `a late map is only waited for`() async throws {
+    @Test func `a rejected peer connects once the delayed cluster map arrives`() async throws {
         try await withGroup { group in
             let first = TestNode(1, group: group)
             let second = TestNode(2, group: group)
@@ -88,7 +88,7 @@ import Testing
         }
     }
 
-    @Test func `what an address leads to must be the node that was meant`() async throws {
+    @Test func `a connection fails if the address belongs to a different node`() async throws {
         try await withGroup { group in
             let first = TestNode(1, group: group)
             let other = TestNode(3, group: group)
@@ -139,7 +139,7 @@ import Testing
         }
     }
 
-    @Test func `a copy with the same boot counter on the same host does not take the link`() async throws {
+    @Test func `a clone with the same boot counter on the same host does not take over the link`() async throws {
         try await withGroup { group in
             let (original, node) = (TestNode(1, group: group), TestNode(2, group: group))
             let (_, port) = try await connect(original, node)
@@ -174,7 +174,7 @@ import Testing
         }
     }
 
-    @Test func `pings keep an idle connection`() async throws {
+    @Test func `pings keep an idle connection open`() async throws {
         try await withGroup { group in
             var settings = PeerNetworkSettings()
             settings.silence = .milliseconds(400)
@@ -192,7 +192,7 @@ import Testing
         }
     }
 
-    @Test func `garbage closes its own connection only`() async throws {
+    @Test func `garbage input closes only the connection that sent it`() async throws {
         try await withGroup { group in
             let first = TestNode(1, group: group)
             let second = TestNode(2, group: group)
@@ -219,7 +219,7 @@ import Testing
         }
     }
 
-    @Test func `a huge length is refused at once, before and after the greeting`() async throws {
+    @Test func `a huge length is rejected immediately, before and after the greeting`() async throws {
         try await withGroup { group in
             let node = TestNode(2, group: group)
             node.network.update(peers: [TestNode.unreachable(1)])
@@ -236,7 +236,7 @@ import Testing
         }
     }
 
-    @Test func `strangers beyond the bound are closed`() async throws {
+    @Test func `unidentified connections beyond the limit are closed`() async throws {
         try await withGroup { group in
             var settings = PeerNetworkSettings()
             settings.maximumUnidentified = 2

@@ -14,7 +14,7 @@ import Testing
         return settings
     }
 
-    @Test func `a peer that can't be reached is named with its address until it can`() async throws {
+    @Test func `an unreachable peer is reported with its address until it reconnects`() async throws {
         try await withGroup { group in
             let logs = LogLines()
             let first = TestNode(1, settings: Self.settings, logs: logs, group: group)
@@ -39,7 +39,7 @@ import Testing
     }
 
     /// The port of the first node is closed for the second one, and not the other way round.
-    @Test func `a peer that is reached and does not connect is told from one that can't be reached`() async throws {
+    @Test func `a reachable peer that does not connect back is distinguished from an unreachable one`() async throws {
         try await withGroup { group in
             let first = TestNode(1, settings: Self.settings, group: group)
             let second = TestNode(2, settings: Self.settings, group: group)

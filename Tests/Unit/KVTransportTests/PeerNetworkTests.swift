@@ -44,7 +44,7 @@ import Testing
         }
     }
 
-    @Test func `a peer that can't answer yet is not reported as connected`() async throws {
+    @Test func `a peer that cannot respond yet is not reported as connected`() async throws {
         // An operation forwarded to such a peer would wait for a response that was dropped.
         try await withGroup { group in
             let first = TestNode(1, group: group)
@@ -94,7 +94,7 @@ import Testing
         }
     }
 
-    @Test func `a peer that comes back is connected again and the reports alternate`() async throws {
+    @Test func `a restarted peer is reconnected, and connect and disconnect events alternate`() async throws {
         try await withGroup { group in
             let first = TestNode(1, group: group)
             let second = TestNode(2, group: group)
@@ -151,7 +151,7 @@ import Testing
         }
     }
 
-    @Test func `another identity closes what was opened under the old one`() async throws {
+    @Test func `changing the identity closes the connections opened under the old one`() async throws {
         try await withGroup { group in
             let first = TestNode(1, group: group)
             let second = TestNode(2, group: group)
@@ -171,7 +171,7 @@ import Testing
         }
     }
 
-    @Test func `a full queue drops the newest and counts them`() async throws {
+    @Test func `a full queue drops the newest messages and counts them`() async throws {
         try await withGroup { group in
             var settings = PeerNetworkSettings()
             settings.maximumQueueBytes = 10_000
@@ -192,7 +192,7 @@ import Testing
         }
     }
 
-    @Test func `a port in use is named`() async throws {
+    @Test func `the error for a port in use names the address`() async throws {
         try await withGroup { group in
             let first = TestNode(1, group: group)
             let port = try await first.network.start()
@@ -207,7 +207,7 @@ import Testing
         }
     }
 
-    @Test func `shutdown leaves nothing open and may come twice`() async throws {
+    @Test func `shutdown leaves nothing open and can be called twice`() async throws {
         try await withGroup { group in
             let first = TestNode(1, group: group)
             let second = TestNode(2, group: group)

@@ -8,7 +8,7 @@ import Testing
 
 /// Peers are found although name lookups are slow, fail or resolve to another address.
 @Suite(.timeLimit(.minutes(1))) struct PeerResolverTests {
-    @Test func `a name that hangs holds up nobody else and is looked up once`() async throws {
+    @Test func `a hanging name lookup runs only once and does not delay other peers`() async throws {
         try await withGroup { group in
             let names = TestNames(["gone": .hangs, "two": .at("127.0.0.1")])
             let first = TestNode(1, names: names, group: group)
@@ -30,7 +30,9 @@ import Testing
     }
 
     @Test(arguments: [TestNames.Entry.unknown, .hangs])
-    func `a peer is found where it was while its name can't be looked up`(_ trouble: TestNames.Entry) async throws {
+    func `a peer is reached at its last known address while its name cannot be resolved`(_ trouble: TestNames.Entry)
+        async throws
+    {
         try await withGroup { group in
             let names = TestNames(["two": .at("127.0.0.1")])
             let first = TestNode(1, names: names, group: group)
@@ -52,7 +54,7 @@ import Testing
         }
     }
 
-    @Test func `a peer whose name was never found is answered where it comes from`() async throws {
+    @Test func `a peer whose name never resolved is dialed at the address that it connected from`() async throws {
         try await withGroup { group in
             let names = TestNames([:])
             let first = TestNode(1, names: names, group: group)
@@ -68,7 +70,7 @@ import Testing
         }
     }
 
-    @Test func `a name that has moved is followed`() async throws {
+    @Test func `a name that resolves to a new address is dialed at that address`() async throws {
         try await withGroup { group in
             let names = TestNames(["two": .at("127.0.0.2")])
             let first = TestNode(1, names: names, group: group)

@@ -30,7 +30,7 @@ struct RandomMessages {
 
     private mutating func basicCases() -> [PeerMessage] {
         let hasTransactions = level >= ClusterLevel.transactions
-        let kinds = level >= ClusterLevel.applyMarkers ? 35 : level >= ClusterLevel.verification ? 33 : 31
+        let kinds = level >= ClusterLevel.applyMessages ? 35 : level >= ClusterLevel.verification ? 33 : 31
         return (0..<(hasTransactions ? kinds : 28)).map {
             .machine(partition(), header(), message($0))
         }
@@ -230,15 +230,15 @@ struct RandomMessages {
         case 4: return .outcome(.conditionFailed(current: flag() ? version() : nil))
         case 5: return .outcome(.notANumber(current: version()))
         case 6: return .outcome(.unknown(acked: integer(), required: integer()))
-        case 7: return .outcome(.refused(.notLeader(leader: flag() ? node() : nil)))
-        case 8: return .outcome(.refused(.electing))
-        case 9: return .outcome(.refused(.noQuorum(reachable: integer(), required: integer())))
+        case 7: return .outcome(.rejected(.notLeader(leader: flag() ? node() : nil)))
+        case 8: return .outcome(.rejected(.electing))
+        case 9: return .outcome(.rejected(.noQuorum(reachable: integer(), required: integer())))
         case 10:
             return .outcome(
-                .refused(level >= ClusterLevel.transactionLimits && number(below: 2) == 0 ? .tooLarge : .overloaded))
-        case 11: return .outcome(.refused(.timeout))
-        case 12: return .outcome(.refused(.failed))
-        case 13: return .outcome(.refused(.full))
+                .rejected(level >= ClusterLevel.transactionLimits && number(below: 2) == 0 ? .tooLarge : .overloaded))
+        case 11: return .outcome(.rejected(.timeout))
+        case 12: return .outcome(.rejected(.failed))
+        case 13: return .outcome(.rejected(.full))
         case 14:
             let reach = flag() ? self.key() : nil
             return .list(records(), reach: reach, unavailable: (0..<number(below: 5)).map { _ in partition() })

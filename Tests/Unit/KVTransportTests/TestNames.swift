@@ -31,7 +31,8 @@ final class TestNames: Sendable {
         asked.withLock { $0[name, default: 0] += 1 }
         while true {
             switch self[name] {
-            case .at(let address): return PeerResolver.literal(address).map { .found([$0]) } ?? .failed("no address")
+            case .at(let address):
+                return PeerResolver.parseIPAddress(address).map { .found([$0]) } ?? .failed("no address")
             case .unknown: return .failed("name or service not known")
             // Stands in for a system call that blocks.
             case .hangs: usleep(1_000)

@@ -32,7 +32,7 @@ import Testing
         }
     }
 
-    @Test func `every asset has content, a fitting type and a tag of its own`() throws {
+    @Test func `every asset has content, the right content type and a unique ETag`() throws {
         for asset in WebUI.assets {
             #expect(!asset.bytes.isEmpty, "\(asset.path)")
             let kind = try #require(asset.path.split(separator: ".").last)
@@ -43,7 +43,7 @@ import Testing
         #expect(Set(WebUI.assets.map(\.etag)).count == WebUI.assets.count)
     }
 
-    @Test func `the root is the index`() throws {
+    @Test func `the root path serves the index page`() throws {
         let root = try #require(WebUI.asset(path: "/"))
         #expect(root.path == "/index.html")
         #expect(root.etag == WebUI.asset(path: "/index.html")?.etag)
@@ -56,7 +56,7 @@ import Testing
         #expect(WebUI.asset(path: path) == nil)
     }
 
-    @Test func `the tag is FNV-1a of the content`() {
+    @Test func `the ETag is the FNV-1a hash of the content`() {
         #expect(WebUI.etag([]) == "\"cbf29ce484222325\"")
         #expect(WebUI.etag(Array("a".utf8)) == "\"af63dc4c8601ec8c\"")
         #expect(WebUI.etag(Array("foobar".utf8)) == "\"85944171f73967e8\"")
@@ -90,7 +90,7 @@ import Testing
         #expect(fields.filter { !labelled.contains($0) } == [])
     }
 
-    @Test func `no address begins at the root, so the page works behind a prefix`() throws {
+    @Test func `no URL starts at the root, so the console works behind a path prefix`() throws {
         for asset in WebUI.assets {
             let content = try text(asset.path)
             #expect(try matches(#"\s(?:src|href|action)="(/[^"]*)""#, in: content) == [], "\(asset.path)")
@@ -108,7 +108,7 @@ import Testing
     }
 
     /// Browsers would otherwise discover each file from the previous one, with a round trip for each.
-    @Test func `the index names every script that the first view needs`() throws {
+    @Test func `the index preloads every script that the first view needs`() throws {
         var needed: Set<String> = []
         var left = ["main.js"]
         while let name = left.popLast() {
@@ -119,7 +119,7 @@ import Testing
         #expect(Set(try matches(#"rel="modulepreload" href="([^"]*)""#, in: text("/"))) == needed)
     }
 
-    @Test func `scripts use only ids that the index or a script makes`() throws {
+    @Test func `scripts look up only element IDs that the index defines`() throws {
         let scripts = try WebUI.assets.filter { $0.contentType == "text/javascript" }.map { try text($0.path) }
         let ids = Set(try matches(#"\sid="([^"]*)""#, in: text("/")))
         for script in scripts {
@@ -146,7 +146,7 @@ import Testing
         }
     }
 
-    @Test func `nothing is loaded from elsewhere`() throws {
+    @Test func `nothing is loaded from another origin`() throws {
         for asset in WebUI.assets {
             // The only address, which is a name and never fetched.
             let content = try text(asset.path).replacingOccurrences(of: "\"http://www.w3.org/2000/svg\"", with: "")

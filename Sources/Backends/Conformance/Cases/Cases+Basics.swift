@@ -33,10 +33,10 @@ extension ConformanceSuite {
             for key in [key, absent] { try store.backend.apply([.purge(key.partition, key)]) }
             try store.expectEqual(store.read(key), nil, "a deleted key")
         }
-        let long: String = "{t}" + String(repeating: "k", count: Key.maximumLength - 4)
+        let longPrefix: String = "{t}" + String(repeating: "k", count: Key.maximumLength - 4)
         try store.withLikelyCause(.keyIdentity) {
             try roundTrip((Key("{t}x"), [1]), (Key("{t}X"), [2]), (Key("{t}x "), [3]))
-            try roundTrip((Key(long + "1"), [4]), (Key(long + "2"), [5]))
+            try roundTrip((Key(longPrefix + "1"), [4]), (Key(longPrefix + "2"), [5]))
         }
         try store.withLikelyCause(.longValue) { try roundTrip((key, [UInt8](repeating: 7, count: 1 << 20))) }
     }
@@ -46,8 +46,9 @@ extension ConformanceSuite {
         try store.put(first, [1])
         try store.withLikelyCause(.scanStart) {
             try store.expectEqual(store.keys(first.partition, prefix: "{t}m"), [first], "a scan from the only key")
-            let rest: ScanPage = try store.backend.scan(ScanRequest(partition: first.partition, after: first, limit: 1))
-            try store.expectEqual(rest.entries.map(\.key), [], "a scan after the only key")
+            let nextPage: ScanPage = try store.backend.scan(
+                ScanRequest(partition: first.partition, after: first, limit: 1))
+            try store.expectEqual(nextPage.entries.map(\.key), [], "a scan after the only key")
         }
         let keys: [Key] = try [first] + ["{t}é", "{t}aa", "{t}z", "{t}B"].map { try Key($0) }
         for key in keys.dropFirst() { try store.put(key, [1]) }
@@ -75,10 +76,11 @@ extension ConformanceSuite {
     }
 
     /// Writes one batch of records to a single partition, and returns their keys.
-    private static func writeBatch(_ store: ConformanceStore, records: Int, bytes: Int) throws -> [Key] {
-        let keys: [Key] = try (0..<records).map { try Key("{t}\(100_000 + $0)") }
+    private static func writeBatch(_ store: ConformanceStore, recordCount: Int, totalBytes: Int) throws -> [Key] {
+        let keys: [Key] = try (0..<recordCount).map { try Key("{t}\(100_000 + $0)") }
         let partition: PartitionID = keys[0].partition
-        let value = [UInt8](repeating: 1, count: min(bytes / records, store.backend.capabilities.maximumValueLength))
+        let value = [UInt8](
+            repeating: 1, count: min(totalBytes / recordCount, store.backend.capabilities.maximumValueLength))
         try store.withLikelyCause(.batchLimit) {
             try store.backend.apply(keys.map { .put(partition, $0, store.record($0, value)) })
             for index in stride(from: keys.count - 1, through: 0, by: -199) {
@@ -91,18 +93,20 @@ extension ConformanceSuite {
     /// Writes the largest batch that a node sends. Outside the long suite, a backend without atomic batches gets a
     /// small batch, because it has no reason to limit a batch's size and could take minutes.
     private static func checkLargestBatch(_ store: ConformanceStore) throws {
-        let growth: Int =
-            store.backend.capabilities.atomicBatches || store.suite.isLong ? BackendLoad.urgentBatchFactor : 1
-        let records: Int = growth == 1 ? 1_000 : BackendLoad.batchOperations * growth
-        _ = try writeBatch(store, records: records, bytes: BackendLoad.batchBytes * (store.suite.isLong ? growth : 1))
+        let sizeFactor: Int =
+            store.backend.capabilities.atomicBatches || store.suite.isLong ? BackendRequestLimits.urgentBatchFactor : 1
+        let records: Int = sizeFactor == 1 ? 1_000 : BackendRequestLimits.batchOperations * sizeFactor
+        _ = try writeBatch(
+            store, recordCount: records,
+            totalBytes: BackendRequestLimits.batchBytes * (store.suite.isLong ? sizeFactor : 1))
     }
 
     private static func checkLargeLoad(_ store: ConformanceStore) throws {
         let keys: [Key] = try writeBatch(
-            store, records: BackendLoad.batchOperations, bytes: BackendLoad.batchOperations)
+            store, recordCount: BackendRequestLimits.batchOperations, totalBytes: BackendRequestLimits.batchOperations)
         let partition: PartitionID = keys[0].partition
         try store.withLikelyCause(.scanLimit) {
-            let found: [Key] = try store.keys(partition, limit: BackendLoad.scanRecords, values: false)
+            let found: [Key] = try store.keys(partition, limit: BackendRequestLimits.scanRecords, values: false)
             try store.expect(found == keys, "a scan returned \(found.count) of \(keys.count) keys")
             // For a `ByteStore`, a wipe finds all keys of the partition in a single scan, so this tests a long scan.
             try store.backend.apply([.wipe(partition)])

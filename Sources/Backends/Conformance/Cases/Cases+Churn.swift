@@ -10,7 +10,7 @@ extension ConformanceSuite {
             let keys = try (0..<64).map { try Key("churn-\($0)") }.sorted {
                 ($0.partition.rawValue, $0) < ($1.partition.rawValue, $1)
             }
-            var newest: [Key: Record] = [:]
+            var latestRecords: [Key: Record] = [:]
             var bytes: UInt64 = 0
             for round in 0..<256 {
                 let batch = keys.enumerated().map { number, key in
@@ -18,23 +18,26 @@ extension ConformanceSuite {
                     let isDeleted = (number + round / 16) % 16 == 0
                     let value = [UInt8](repeating: UInt8((number + round) % 256), count: 4_000 + number)
                     let record = store.record(key, isDeleted ? nil : value)
-                    newest[key] = record
+                    latestRecords[key] = record
                     return StorageOperation.put(key.partition, key, record)
                 }
                 try store.backend.apply(batch)
-                let before = bytes
+                let previousBytes = bytes
                 bytes = try store.backend.statistics().bytesOnDisk
-                if bytes < before { try compare(newest, store, "the store shrank in round \(round)") }
+                if bytes < previousBytes {
+                    try expectRecords(latestRecords, store, "the store shrank in round \(round)")
+                }
             }
-            try compare(newest, store, "at the end")
+            try expectRecords(latestRecords, store, "at the end")
             guard store.backend.capabilities.durable else { return }
             try store.reopen()
-            try compare(newest, store, "after reopening")
+            try expectRecords(latestRecords, store, "after reopening")
         }
     ]
 
-    private static func compare(_ newest: [Key: Record], _ store: ConformanceStore, _ stage: String) throws {
-        for (key, record) in newest { try store.expectEqual(store.read(key), record, "\(key), \(stage)") }
-        try store.expectCount(UInt64(newest.count), "keys, \(stage)")
+    private static func expectRecords(_ latestRecords: [Key: Record], _ store: ConformanceStore, _ stage: String) throws
+    {
+        for (key, record) in latestRecords { try store.expectEqual(store.read(key), record, "\(key), \(stage)") }
+        try store.expectCount(UInt64(latestRecords.count), "keys, \(stage)")
     }
 }

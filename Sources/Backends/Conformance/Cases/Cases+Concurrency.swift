@@ -7,7 +7,7 @@ extension ConformanceSuite {
             let keys = try (0..<8).map { try Key("{t}\($0)") }
             let backend = store.backend
             let isDone = Atomic<Bool>(false)
-            let applied = Atomic<UInt64>(1)
+            let lastAppliedRound = Atomic<UInt64>(1)
             // Record n of a key has sequence n and a value derived from n, so a mix of two records fails its checksum.
             @Sendable func batch(_ round: UInt64) -> [StorageOperation] {
                 keys.map { key in
@@ -18,23 +18,23 @@ extension ConformanceSuite {
                 }
             }
             try backend.apply(batch(1))
-            var work: [@Sendable () throws -> Void] = [
+            var threadBodies: [@Sendable () throws -> Void] = [
                 {
                     defer { isDone.store(true, ordering: .releasing) }
                     for round in 2...60 as ClosedRange<UInt64> {
                         try backend.apply(batch(round))
-                        applied.store(round, ordering: .releasing)
+                        lastAppliedRound.store(round, ordering: .releasing)
                     }
                 }
             ]
             for _ in 0..<3 {
-                work.append {
+                threadBodies.append {
                     while !isDone.load(ordering: .acquiring) {
-                        try observe(backend, keys) { applied.load(ordering: .acquiring) }
+                        try checkReadsAreCurrent(backend, keys) { lastAppliedRound.load(ordering: .acquiring) }
                     }
                 }
             }
-            try Threads.run(work)
+            try Threads.run(threadBodies)
             for key in keys {
                 try store.expectEqual(store.read(key)?.version.sequence, 60, "the last version of \(key)")
             }
@@ -60,7 +60,7 @@ extension ConformanceSuite {
             try Threads.run([reader, reader, closer])
         },
         ConformanceCase("reads go on while a batch waits for the disk", needs: .worker) { store in
-            try HeldSyncs(store).run()
+            try ReadsDuringSyncCheck(store).run()
         },
     ]
 
@@ -69,17 +69,19 @@ extension ConformanceSuite {
     /// A read may see a batch whose `apply` is still running, and a later read may then miss that batch. For example,
     /// an LMDB reader that is preempted as it begins can see a commit before that commit is published, and then see the
     /// previous commit in its next transaction. Only a batch whose `apply` has returned must stay visible.
-    /// - Parameter applied: returns the last round whose `apply` has returned.
-    private static func observe(_ backend: any StorageBackend, _ keys: [Key], applied: () -> UInt64) throws {
+    /// - Parameter appliedRound: returns the last round whose `apply` has returned.
+    private static func checkReadsAreCurrent(_ backend: any StorageBackend, _ keys: [Key], appliedRound: () -> UInt64)
+        throws
+    {
         func check(_ key: Key, after round: UInt64, _ version: Version?) throws {
             guard let version else { throw ConformanceFailure("\(key) was missing while batches were applied") }
             guard version.sequence >= round else {
                 throw ConformanceFailure("\(key) regressed to \(version) after batch \(round) had been applied")
             }
         }
-        for key in keys { try check(key, after: applied(), backend.read(key.partition, key)?.version) }
-        for key in keys { try check(key, after: applied(), backend.version(key.partition, key)) }
-        let round: UInt64 = applied()
+        for key in keys { try check(key, after: appliedRound(), backend.read(key.partition, key)?.version) }
+        for key in keys { try check(key, after: appliedRound(), backend.version(key.partition, key)) }
+        let round: UInt64 = appliedRound()
         let page = try backend.scan(ScanRequest(partition: keys[0].partition, limit: 100))
         guard page.entries.map(\.key) == keys.sorted() else {
             throw ConformanceFailure("a scan while batches were applied found \(page.entries.map(\.key))")

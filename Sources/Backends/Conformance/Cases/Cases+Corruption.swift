@@ -35,14 +35,14 @@ extension ConformanceSuite {
             "when any file was cut off the store is refused, or each record is right, an error, or gone with all newer ones",
             needs: .worker
         ) { store in
-            try TruncatedFiles(store).run()
+            try FileTruncationCheck(store).run()
         },
     ]
 }
 
 /// Fills a store and closes it. Then repeatedly truncates one file in a copy of the store, and has a worker process
 /// check how the backend handles the truncated file.
-private struct TruncatedFiles {
+private struct FileTruncationCheck {
     let store: ConformanceStore
     private let scratch: ScratchDirectory
 
@@ -60,10 +60,10 @@ private struct TruncatedFiles {
             for length in Set(lengths).sorted() where 0..<size ~= length { truncations.append((file, length)) }
         }
         var random = SplitMix64(seed: store.seed)
-        let bound = store.suite.isLong ? 2_000 : 40
-        while truncations.count > bound { truncations.remove(at: random.below(truncations.count)) }
+        let maximumTruncations = store.suite.isLong ? 2_000 : 40
+        while truncations.count > maximumTruncations { truncations.remove(at: random.below(truncations.count)) }
         for (file, length) in truncations {
-            let copy = try scratch.empty("copy")
+            let copy = try scratch.makeEmptySubdirectory("copy")
             try FileTree.copy(original, to: copy)
             let path = file.dropFirst(original.count)
             try FileTree.truncate(copy + path, to: length)
@@ -77,7 +77,7 @@ private struct TruncatedFiles {
     }
 
     private func makeFilledStore() throws -> String {
-        let directory = try scratch.empty("original")
+        let directory = try scratch.makeEmptySubdirectory("original")
         let context = BackendContext(
             path: directory, partitions: ConformanceSuite.partitions, options: store.suite.options)
         let backend = try store.suite.factory.open(context)

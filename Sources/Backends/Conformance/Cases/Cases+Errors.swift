@@ -24,14 +24,14 @@ extension ConformanceSuite {
             record.value = [1, 2, 4]
             try store.put(other, [9])
             try store.backend.apply([.put(key.partition, key, record)])
-            try expectCorruption(of: key, beside: other, store)
+            try expectCorruption(of: key, butNot: other, store)
         },
         ConformanceCase("a record of another key is never returned") { store in
             let key = try Key("{t}b")
             let other = try Key("{t}a")
             let record = try store.put(other, [1, 2, 3])
             try store.backend.apply([.put(key.partition, key, record)])
-            try expectCorruption(of: key, beside: other, store)
+            try expectCorruption(of: key, butNot: other, store)
         },
         ConformanceCase("a record damaged on the disk is noticed, and a new one heals it", needs: .damage) { store in
             let key = try Key("{t}victim")
@@ -40,13 +40,13 @@ extension ConformanceSuite {
             try store.put(key, Array("a value that occurs nowhere else in this store: 7c1f0e55".utf8))
             try store.damage(key)
             guard store.backend.capabilities.blockChecksums else {
-                return try expectCorruption(of: key, beside: other, store)
+                return try expectCorruption(of: key, butNot: other, store)
             }
-            try expectCorruptBlock(of: key, beside: other, store)
+            try expectCorruptBlock(of: key, neighbor: other, store)
         },
     ]
 
-    private static func expectCorruption(of key: Key, beside other: Key, _ store: ConformanceStore) throws {
+    private static func expectCorruption(of key: Key, butNot other: Key, _ store: ConformanceStore) throws {
         try store.expect(.damaged, "read") { _ = try store.read(key) }
         let entries = try store.scan(ScanRequest(partition: key.partition, limit: 10))
         try store.expectEqual(entries.map(\.key), [key, other].sorted(), "keys of a scan")
@@ -59,7 +59,7 @@ extension ConformanceSuite {
 
     /// Checks that `key` is reported as corrupt by a backend with block checksums. The record of `other` may be
     /// unreadable too, but must not be wrong or missing.
-    private static func expectCorruptBlock(of key: Key, beside other: Key, _ store: ConformanceStore) throws {
+    private static func expectCorruptBlock(of key: Key, neighbor other: Key, _ store: ConformanceStore) throws {
         try store.expect(.damaged, "read") { _ = try store.read(key) }
         try store.toleratingBlockCorruption {
             let entries = try store.scan(ScanRequest(partition: key.partition, limit: 10))

@@ -4,7 +4,7 @@ extension ConformanceSuite {
     /// Keys that a backend might misinterpret as a path, an escape sequence, a hidden file, an SQL statement or a
     /// terminator.
     static let hostileKeys: [String] = {
-        let awkward = [
+        let specialCharacters = [
             ".", "..", "...", "/", "//", "/etc/passwd", "../../etc/passwd", "a/b", "a/", "/a", "./a", "a/../b",
             ".hidden",
             ".backend-metadata", ".backend-tombstones/x", ".backend-type", ".kv", "%", "%%", "%2e", "%2E", "%2e%2e%2f",
@@ -29,7 +29,7 @@ extension ConformanceSuite {
             String(repeating: "/", count: 86), "." + String(repeating: "a", count: 252),
             "." + String(repeating: "a", count: 253),
         ]
-        return awkward + unicode + long
+        return specialCharacters + unicode + long
     }()
 
     static let keyCases: [ConformanceCase] = [
@@ -59,8 +59,8 @@ extension ConformanceSuite {
         ConformanceCase("hostile keys stay inside the folder", needs: .durability) { store in
             let parent = String(
                 store.directory.prefix(upTo: store.directory.lastIndex(of: "/") ?? store.directory.startIndex))
-            let mine = store.directory.dropFirst(parent.count + 1)
-            let canary = "canary-\(mine)"
+            let directoryName = store.directory.dropFirst(parent.count + 1)
+            let canary = "canary-\(directoryName)"
             try store.put(Key("../\(canary)"), [1])
             try store.put(Key("\(parent)/\(canary)"), [1])
             try store.expect(
@@ -79,8 +79,8 @@ extension ConformanceSuite {
     static func expectKeys(_ keys: [Key], _ store: ConformanceStore) throws {
         for number in 0..<partitions {
             let partition = PartitionID(UInt16(number))
-            let wanted = keys.filter { $0.partition == partition }.sorted()
-            try store.expectEqual(store.keys(partition, limit: 5), wanted, "keys of partition \(number)")
+            let expected = keys.filter { $0.partition == partition }.sorted()
+            try store.expectEqual(store.keys(partition, limit: 5), expected, "keys of partition \(number)")
         }
     }
 }

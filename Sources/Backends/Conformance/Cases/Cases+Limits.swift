@@ -28,16 +28,16 @@ extension ConformanceSuite {
             try store.expect(found.map(\.record) == records.map(Optional.some), "the values differ")
         },
         ConformanceCase("a batch outside the limits is refused as a whole") { store in
-            let good = try Key("good")
-            let long = Key(unchecked: [UInt8](repeating: 120, count: Key.maximumLength + 1))
+            let validKey = try Key("good")
+            let overlongKey = Key(unchecked: [UInt8](repeating: 120, count: Key.maximumLength + 1))
             let empty = Key(unchecked: [])
-            let partition = good.partition
+            let partition = validKey.partition
             let unknownPartition = PartitionID(UInt16(ConformanceSuite.partitions))
             let name = String(repeating: "n", count: 65)
-            let bad: [(String, StorageOperation)] = [
-                ("a key of 481 bytes", .put(partition, long, store.record(long, [1]))),
+            let invalidOperations: [(String, StorageOperation)] = [
+                ("a key of 481 bytes", .put(partition, overlongKey, store.record(overlongKey, [1]))),
                 ("an empty key", .put(partition, empty, store.record(empty, [1]))),
-                ("an unknown partition", .put(unknownPartition, good, store.record(good, [1]))),
+                ("an unknown partition", .put(unknownPartition, validKey, store.record(validKey, [1]))),
                 ("a wipe of an unknown partition", .wipe(unknownPartition)),
                 ("metadata of an unknown partition", .metadata(.partition(unknownPartition), "x", [1])),
                 ("a name of 65 bytes", .metadata(.node, name, [1])),
@@ -45,11 +45,11 @@ extension ConformanceSuite {
                 ("a name with a slash", .metadata(.node, "../x", [1])),
                 ("metadata over 1 MiB", .metadata(.node, "x", [UInt8](repeating: 0, count: 1 << 20 + 1))),
             ]
-            for (what, operation) in bad {
+            for (what, operation) in invalidOperations {
                 try store.expect(.invalid, what) {
-                    try store.backend.apply([.put(partition, good, store.record(good, [1])), operation])
+                    try store.backend.apply([.put(partition, validKey, store.record(validKey, [1])), operation])
                 }
-                try store.expectEqual(store.read(good), nil, "an operation before \(what)")
+                try store.expectEqual(store.read(validKey), nil, "an operation before \(what)")
             }
         },
         ConformanceCase("keys that no store can hold are absent, not errors") { store in

@@ -10,7 +10,7 @@ extension ConformanceSuite {
                 let version = Version(ballot: Ballot(counter: 1, node: NodeID(1)), sequence: UInt64(number))
                 return Record(key: key, version: version, value: Array("value of \(number)".utf8))
             }
-            let loading = try clock.measure {
+            let loadDuration = try clock.measure {
                 for start in stride(from: 0, to: count, by: 50_000) {
                     var batch: [(key: Key, operation: StorageOperation)] = []
                     for number in start..<start + 50_000 {
@@ -22,25 +22,26 @@ extension ConformanceSuite {
                     store.suite.progress("\(start + 50_000) of \(count) keys loaded")
                 }
             }
-            let reopening = try clock.measure { try store.reopen() }
+            let reopenDuration = try clock.measure { try store.reopen() }
             try store.expectCount(UInt64(count), "keys after reopening")
             for number in stride(from: 0, to: count, by: 997) {
                 let key = try key(number)
                 try store.expectEqual(store.read(key), record(number, key), "\(key) after reopening")
             }
-            var found = 0
-            let scanning = try clock.measure {
+            var scannedCount = 0
+            let scanDuration = try clock.measure {
                 for number in 0..<partitions {
-                    found += try store.keys(PartitionID(UInt16(number)), limit: 10_000, values: false).count
+                    scannedCount += try store.keys(PartitionID(UInt16(number)), limit: 10_000, values: false).count
                 }
             }
-            try store.expectEqual(found, count, "keys returned by scans")
+            try store.expectEqual(scannedCount, count, "keys returned by scans")
             store.suite.progress(
-                "loaded in \(seconds(loading)), reopened in \(seconds(reopening)), scanned in \(seconds(scanning))")
+                "loaded in \(formatSeconds(loadDuration)), reopened in \(formatSeconds(reopenDuration)), scanned in \(formatSeconds(scanDuration))"
+            )
         }
     ]
 
-    private static func seconds(_ duration: Duration) -> String {
+    private static func formatSeconds(_ duration: Duration) -> String {
         let milliseconds = duration.components.seconds * 1000 + duration.components.attoseconds / 1_000_000_000_000_000
         return "\(milliseconds / 1000).\(milliseconds / 100 % 10) s"
     }

@@ -48,14 +48,14 @@ extension ConformanceSuite {
         },
         ConformanceCase("a purged key is unknown, and purging an unknown one is nothing") { store in
             let live = try Key("live")
-            let dead = try Key("dead")
+            let deleted = try Key("dead")
             try store.put(live, [1])
-            try store.put(dead, nil)
+            try store.put(deleted, nil)
             try store.backend.apply([
-                .purge(live.partition, live), .purge(dead.partition, dead), .purge(live.partition, live),
+                .purge(live.partition, live), .purge(deleted.partition, deleted), .purge(live.partition, live),
             ])
             try store.expectEqual(store.read(live), nil, "read of a purged value")
-            try store.expectEqual(store.read(dead), nil, "read of a purged tombstone")
+            try store.expectEqual(store.read(deleted), nil, "read of a purged tombstone")
             try store.expectEqual(store.keys(live.partition), [], "scan")
         },
         ConformanceCase("operations of a batch happen in their order") { store in

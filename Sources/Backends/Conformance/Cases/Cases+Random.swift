@@ -26,8 +26,8 @@ extension ConformanceSuite {
                 let seed = store.seed &* 1_000 &+ round
                 let script = OperationScript.random(seed: seed, steps: 80, keyCount: round % 2 == 0 ? 6 : 24)
                 store.figures.operations += script.count
-                if let failure = try script.failure(in: store.suite) {
-                    throw store.suite.explain(failure, script, "seed \(seed)")
+                if let failure = try script.firstFailure(in: store.suite) {
+                    throw store.suite.failureWithShrunkScript(failure, script, "seed \(seed)")
                 }
                 if round % 20 == 19 { store.suite.progress("\(round + 1) of \(rounds) scripts") }
             }
@@ -45,26 +45,26 @@ extension ConformanceSuite {
                 let key = history.keys[history.choice(below: history.keys.count)]
                 try store.expectEqual(store.read(key), history.records[key], "batch \(number): \(key)")
             }
-            if number % 10 == 0 { try compare(history, store, "batch \(number)") }
+            if number % 10 == 0 { try expectSameContent(history, store, "batch \(number)") }
         }
     }
 
-    private static func compare(_ history: RandomHistory, _ store: ConformanceStore, _ stage: String) throws {
+    private static func expectSameContent(_ history: RandomHistory, _ store: ConformanceStore, _ stage: String) throws {
         for number in 0..<partitions {
             let partition = PartitionID(UInt16(number))
             let found = try store.scan(ScanRequest(partition: partition, limit: 7))
-            let wanted = history.records.filter { $0.key.partition == partition }.sorted { $0.key < $1.key }
-            try store.expectEqual(found.map(\.key), wanted.map(\.key), "\(stage): keys of partition \(number)")
-            for (entry, expected) in zip(found, wanted) {
+            let expectedRecords = history.records.filter { $0.key.partition == partition }.sorted { $0.key < $1.key }
+            try store.expectEqual(found.map(\.key), expectedRecords.map(\.key), "\(stage): keys of partition \(number)")
+            for (entry, expected) in zip(found, expectedRecords) {
                 try store.expectEqual(entry.record, expected.value, "\(stage): \(entry.key)")
             }
-            try compareMetadata(.partition(partition), history, store, stage)
+            try expectSameMetadata(.partition(partition), history, store, stage)
         }
-        try compareMetadata(.node, history, store, stage)
+        try expectSameMetadata(.node, history, store, stage)
         try store.expectCount(UInt64(history.records.count), "\(stage): keys")
     }
 
-    private static func compareMetadata(
+    private static func expectSameMetadata(
         _ scope: MetadataScope, _ history: RandomHistory, _ store: ConformanceStore, _ stage: String
     ) throws {
         for number in 0..<3 {
@@ -80,7 +80,9 @@ extension ConformanceSuite {
     /// script that was found.
     public func run(_ script: OperationScript) throws(ConformanceFailure) {
         do {
-            if let failure = try script.failure(in: self) { throw explain(failure, script, "this script") }
+            if let failure = try script.firstFailure(in: self) {
+                throw failureWithShrunkScript(failure, script, "this script")
+            }
         } catch let failure as ConformanceFailure {
             throw failure
         } catch {
@@ -92,17 +94,17 @@ extension ConformanceSuite {
     public func shrink(_ script: OperationScript) -> OperationScript {
         var shrinker = ScriptShrinker { candidate in
             // Failing to open a store does not count as a failure of the script.
-            do { return try candidate.failure(in: self) != nil } catch { return false }
+            do { return try candidate.firstFailure(in: self) != nil } catch { return false }
         }
         return shrinker.shrink(script)
     }
 
-    fileprivate func explain(
+    fileprivate func failureWithShrunkScript(
         _ failure: ConformanceFailure, _ script: OperationScript, _ origin: String
     ) -> ConformanceFailure {
-        let short = shrink(script)
+        let shrunk = shrink(script)
         var message = failure.message
-        do { message = try short.failure(in: self)?.message ?? message } catch { /* Keep the first message. */  }
-        return ConformanceFailure("\(origin), shrunk to \(short.count) calls: \(message)\n\(short)")
+        do { message = try shrunk.firstFailure(in: self)?.message ?? message } catch { /* Keep the first message. */  }
+        return ConformanceFailure("\(origin), shrunk to \(shrunk.count) calls: \(message)\n\(shrunk)")
     }
 }

@@ -39,8 +39,8 @@ extension ConformanceSuite {
             try store.expectEqual(store.read(kept)?.value, [1], "an unaffected key")
         },
         ConformanceCase("the node's own files are left alone", needs: .durability) { store in
-            let own = "\(store.directory)/.kv-note"
-            FileTree.createEmptyFile(own)
+            let nodeFile = "\(store.directory)/.kv-note"
+            FileTree.createEmptyFile(nodeFile)
             try store.put(Key("k"), [1])
             try store.reopen()
             try expectKeys([Key("k")], store)
@@ -54,8 +54,8 @@ extension ConformanceSuite {
             try store.put(Key(String(repeating: "/", count: 480)), [1])
             try store.backend.apply([.metadata(.node, "n", [1]), .metadata(.partition(PartitionID(1)), "p", [1])])
             try store.backend.destroy()
-            let left = FileTree.names(store.directory).filter { $0 != ".backend-type" }
-            try store.expectEqual(left, [], "files")
+            let remainingFiles = FileTree.names(store.directory).filter { $0 != ".backend-type" }
+            try store.expectEqual(remainingFiles, [], "files")
             try store.expect(.closed, "read after destroy") { _ = try store.read(Key("k/1")) }
             try store.open()
             try store.expectCount(0, "keys of a new store in the same directory")

@@ -23,9 +23,10 @@ extension ConformanceSuite {
             let keys = try ["{t}1", "{t}2", "{t}3"].map { try Key($0) }
             for key in keys { try store.put(key, [1]) }
             let partition = keys[0].partition
-            let exact = try store.backend.scan(ScanRequest(partition: partition, limit: 4))
+            let onlyPage = try store.backend.scan(ScanRequest(partition: partition, limit: 4))
             try store.expect(
-                exact.isLast && exact.entries.count == 3, "a page beyond the end is not marked as the last: \(exact)")
+                onlyPage.isLast && onlyPage.entries.count == 3,
+                "a page beyond the end is not marked as the last: \(onlyPage)")
             let first = try store.backend.scan(ScanRequest(partition: partition, limit: 2))
             try store.expect(!first.isLast, "a page is marked as the last although more entries follow")
         },
@@ -68,12 +69,12 @@ extension ConformanceSuite {
         },
         ConformanceCase("a scan without values gives headers") { store in
             let live = try Key("{t}live")
-            let dead = try Key("{t}dead")
+            let deleted = try Key("{t}dead")
             let record = try store.put(live, [1, 2, 3], expiresAt: 77)
-            let tombstone = try store.put(dead, nil)
+            let tombstone = try store.put(deleted, nil)
             let request = ScanRequest(partition: live.partition, limit: 10, values: false)
             let entries = try store.scan(request)
-            try store.expectEqual(entries.map(\.key), [dead, live], "keys")
+            try store.expectEqual(entries.map(\.key), [deleted, live], "keys")
             try store.expectEqual(entries[0].record, tombstone, "the tombstone")
             try store.expectEqual(entries[1].record?.value, [], "the value of a live record")
             try store.expectEqual(entries[1].record?.version, record.version, "the version")
@@ -85,8 +86,8 @@ extension ConformanceSuite {
             try store.backend.apply(keys.map { .put($0.partition, $0, store.record($0, [1])) })
             for number in 0..<ConformanceSuite.partitions {
                 let partition = PartitionID(UInt16(number))
-                let wanted = keys.filter { $0.partition == partition }.sorted()
-                try store.expectEqual(store.keys(partition, limit: 7), wanted, "partition \(number)")
+                let expected = keys.filter { $0.partition == partition }.sorted()
+                try store.expectEqual(store.keys(partition, limit: 7), expected, "partition \(number)")
             }
         },
         ConformanceCase("an empty partition has one empty page, the last") { store in

@@ -20,8 +20,8 @@ extension ConformanceSuite {
             try store.expectEqual(store.backend.metadata(.partition(wiped), "m"), nil, "its metadata")
             try store.expectEqual(store.backend.metadata(.partition(other), "m"), [3], "another partition's metadata")
             try store.expectEqual(store.backend.metadata(node, "m"), [1], "the node's metadata")
-            let left = UInt64(keys.count { $0.partition != wiped })
-            try store.expectCount(left, "keys")
+            let remainingCount = UInt64(keys.count { $0.partition != wiped })
+            try store.expectCount(remainingCount, "keys")
         },
         ConformanceCase("a wipe in the middle of a batch cuts it in two") { store in
             let before = try Key("{t}before")

@@ -8,9 +8,9 @@ public enum StoredBytes {
     /// - Throws: `ConformanceSkip` if the value does not occur, for example because the backend compresses it.
     @Sendable
     public static func flipBit(_ directory: String, _ key: Key, _ value: [UInt8]) throws {
-        let places = find(value, below: directory)
-        guard !places.isEmpty else { throw notFound }
-        for (file, offset) in places {
+        let occurrences = find(value, below: directory)
+        guard !occurrences.isEmpty else { throw valueNotFound }
+        for (file, offset) in occurrences {
             try write([value[value.count / 2] ^ 0x10], to: file, at: offset + value.count / 2)
         }
     }
@@ -19,13 +19,13 @@ public enum StoredBytes {
     /// - Throws: `ConformanceSkip` if either value is not found.
     static func swap(_ directory: String, _ first: [UInt8], _ second: [UInt8]) throws {
         precondition(first.count == second.count)
-        let (firsts, seconds) = (find(first, below: directory), find(second, below: directory))
-        guard !firsts.isEmpty, !seconds.isEmpty else { throw notFound }
-        for (file, offset) in firsts { try write(second, to: file, at: offset) }
-        for (file, offset) in seconds { try write(first, to: file, at: offset) }
+        let (firstOccurrences, secondOccurrences) = (find(first, below: directory), find(second, below: directory))
+        guard !firstOccurrences.isEmpty, !secondOccurrences.isEmpty else { throw valueNotFound }
+        for (file, offset) in firstOccurrences { try write(second, to: file, at: offset) }
+        for (file, offset) in secondOccurrences { try write(first, to: file, at: offset) }
     }
 
-    private static var notFound: ConformanceSkip {
+    private static var valueNotFound: ConformanceSkip {
         ConformanceSkip("the backend's files do not contain the value verbatim (it is compressed, split or encrypted)")
     }
 
@@ -38,8 +38,8 @@ public enum StoredBytes {
                 guard let base = bytes.baseAddress else { return }
                 var offset = 0
                 while offset + value.count <= bytes.count {
-                    let rest = bytes.count - value.count - offset + 1
-                    guard let found = memchr(base + offset, Int32(first), rest) else { return }
+                    let searchLength = bytes.count - value.count - offset + 1
+                    guard let found = memchr(base + offset, Int32(first), searchLength) else { return }
                     offset = UnsafeRawPointer(found) - base
                     if memcmp(base + offset, value, value.count) == 0 {
                         result.append((file, offset))

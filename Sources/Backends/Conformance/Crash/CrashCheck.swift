@@ -10,7 +10,7 @@ struct CrashCheck {
     let workload: Workload
     private let keys: [Key]
     /// The expected state before each batch, and after the last batch.
-    private let states: [ReferenceState]
+    private let expectedStates: [ReferenceState]
 
     init(_ factory: BackendFactory, _ options: [String: OptionValue], _ model: CrashModel, _ workload: Workload) {
         self.factory = factory
@@ -18,10 +18,10 @@ struct CrashCheck {
         self.model = model
         self.workload = workload
         keys = workload.keys
-        states = workload.batches.reduce(into: [ReferenceState()]) { states, batch in
-            var next = states[states.count - 1]
+        expectedStates = workload.batches.reduce(into: [ReferenceState()]) { expectedStates, batch in
+            var next = expectedStates[expectedStates.count - 1]
             next.apply(batch)
-            states.append(next)
+            expectedStates.append(next)
         }
     }
 
@@ -34,10 +34,11 @@ struct CrashCheck {
             let context = BackendContext(path: directory, partitions: ConformanceSuite.partitions, options: options)
             var backend = try openStore(context, "cannot be opened")
             defer { do { try backend.close() } catch { /* The check already has its result. */  } }
-            let found = try content(backend)
+            let found = try readContent(backend)
             let isAtomic = backend.capabilities.atomicBatches
             try compare(
-                found, guarantee(at: state.moment), isAtomic: isAtomic, hasOutOfOrderLoss: !state.lostOutOfOrder.isEmpty
+                found, requiredState(at: state.moment), isAtomic: isAtomic,
+                hasOutOfOrderLoss: !state.lostOutOfOrder.isEmpty
             )
             try checkNextBatch(&backend, context, from: found)
         } catch let failure as ConformanceFailure {
@@ -47,38 +48,40 @@ struct CrashCheck {
         }
     }
 
-    private func openStore(_ context: BackendContext, _ what: String) throws -> any StorageBackend {
+    private func openStore(_ context: BackendContext, _ problem: String) throws -> any StorageBackend {
         do {
             ConformanceWorker.waitForSpawningWorkers()
             return try factory.open(context)
         } catch {
-            throw ConformanceFailure(Mistake.tornWrite.explaining("the store \(what): \(error)"))
+            throw ConformanceFailure(Mistake.tornWrite.explaining("the store \(problem): \(error)"))
         }
     }
 
-    private func content(_ backend: any StorageBackend) throws -> ReferenceState {
-        try ReferenceState(reading: backend, keys: keys, names: Workload.names)
+    private func readContent(_ backend: any StorageBackend) throws -> ReferenceState {
+        try ReferenceState(reading: backend, keys: keys, names: Workload.metadataNames)
     }
 
     /// The state that must survive a power cut at `moment`, and the interrupted batch, parts of which may survive too.
-    private func guarantee(at moment: Int) -> (before: ReferenceState, batch: [StorageOperation]?) {
+    private func requiredState(at moment: Int) -> (before: ReferenceState, batch: [StorageOperation]?) {
         let batchInProgress = model.batchInProgress(at: moment)
-        guard let recovered = model.recovered(at: moment) else {
-            return (states[model.acknowledged(at: moment)], batchInProgress.map { workload.batches[$0] })
+        guard let recovered = model.recoveredOperationCount(at: moment) else {
+            return (
+                expectedStates[model.acknowledgedBatchCount(at: moment)], batchInProgress.map { workload.batches[$0] }
+            )
         }
         var before = workload.state(afterOperations: recovered)
-        if model.acknowledged(at: moment) > workload.batches.count { before.apply(workload.restartBatch) }
+        if model.acknowledgedBatchCount(at: moment) > workload.batches.count { before.apply(workload.restartBatch) }
         return (before, batchInProgress == nil ? nil : workload.restartBatch)
     }
 
     /// For a trace in which one worker process was killed and a second worker reopened its files: checks that the
     /// second worker read a state that the first worker had stored.
     func checkRecoveredState(isAtomic: Bool) throws {
-        guard let moment = model.moments.first(where: { model.recovered(at: $0) != nil }),
-            let recovered = model.recovered(at: moment)
+        guard let moment = model.moments.first(where: { model.recoveredOperationCount(at: $0) != nil }),
+            let recovered = model.recoveredOperationCount(at: moment)
         else { return }
         let found = workload.state(afterOperations: recovered)
-        try compare(found, guarantee(at: moment - 1), isAtomic: isAtomic, hasOutOfOrderLoss: false)
+        try compare(found, requiredState(at: moment - 1), isAtomic: isAtomic, hasOutOfOrderLoss: false)
     }
 
     /// Checks that `found` is the state that must have survived, plus a permitted part of the interrupted batch.
@@ -93,15 +96,18 @@ struct CrashCheck {
         guard let batch = guarantee.batch else {
             throw ConformanceFailure(Mistake.noSync.explaining(found.difference(from: before) ?? "the content differs"))
         }
-        let steps = Workload.states(of: batch, after: before)
-        if found == steps[steps.count - 1] || !isAtomic && steps.contains(found) { return }
-        if hasOutOfOrderLoss, !isAtomic, found.isMixture(of: steps) { return }
-        let closest = steps.compactMap { found.difference(from: $0) }.last ?? ""
-        let mistake: Mistake = isAtomic && found.isMixture(of: steps) ? .notAtomic : .noSync
+        let intermediateStates = Workload.states(of: batch, after: before)
+        if found == intermediateStates[intermediateStates.count - 1] || !isAtomic && intermediateStates.contains(found)
+        {
+            return
+        }
+        if hasOutOfOrderLoss, !isAtomic, found.isMixture(of: intermediateStates) { return }
+        let remainingDifference = intermediateStates.compactMap { found.difference(from: $0) }.last ?? ""
+        let mistake: Mistake = isAtomic && found.isMixture(of: intermediateStates) ? .notAtomic : .noSync
         throw ConformanceFailure(
             mistake.explaining(
                 "\(found.difference(from: before) ?? ""); nor does the content match the interrupted batch applied "
-                    + (isAtomic ? "in full" : "up to any of its operations") + ": \(closest)"))
+                    + (isAtomic ? "in full" : "up to any of its operations") + ": \(remainingDifference)"))
     }
 
     /// Checks that the store accepts a new batch, and that the batch and the previous content survive reopening.
@@ -114,8 +120,8 @@ struct CrashCheck {
         expected.apply(batch)
         try backend.close()
         backend = try openStore(context, "cannot be opened a second time")
-        let again = try content(backend)
-        if let difference = again.difference(from: expected) {
+        let reopenedContent = try readContent(backend)
+        if let difference = reopenedContent.difference(from: expected) {
             throw ConformanceFailure("after the next batch and reopening: \(difference)")
         }
     }
@@ -125,7 +131,7 @@ struct CrashCheck {
         return [
             .put(keys[0].partition, keys[0], Record(key: keys[0], version: version, value: [1, 2, 3])),
             .put(keys[1].partition, keys[1], Record(key: keys[1], version: version, value: nil)),
-            .purge(keys[2].partition, keys[2]), .metadata(.node, Workload.names[2], [9]),
+            .purge(keys[2].partition, keys[2]), .metadata(.node, Workload.metadataNames[2], [9]),
         ]
     }
 
@@ -133,23 +139,26 @@ struct CrashCheck {
 
     private func describe(_ state: CrashState) -> String {
         let batch = model.batchInProgress(at: state.moment).map { "during batch \($0)" }
-        let phase = batch ?? "with \(model.acknowledged(at: state.moment)) batches acknowledged"
+        let phase = batch ?? "with \(model.acknowledgedBatchCount(at: state.moment)) batches acknowledged"
         var lines = ["after a power cut \(phase), moment \(state.moment) of \(model.trace.events.count):"]
-        let firstLostEntryChange = state.names < model.names.count ? model.names[state.names] : Int.max
+        let firstLostEntryChange =
+            state.entryChangeCount < model.entryChangeEvents.count
+            ? model.entryChangeEvents[state.entryChangeCount] : Int.max
         for event in max(0, state.moment - 14)..<state.moment {
             var annotation = ""
-            if state.lost.contains(event) || state.lostOutOfOrder.contains(event) { annotation = "  << lost" }
-            if let tear = state.torn[event] { annotation = "  << only its \(tear)" }
+            if state.lostEvents.contains(event) || state.lostOutOfOrder.contains(event) { annotation = "  << lost" }
+            if let tear = state.tornWrites[event] { annotation = "  << only its \(tear)" }
             if event >= firstLostEntryChange, !model.trace.events[event].directories.isEmpty {
                 annotation = "  << lost"
             }
             lines.append("    \(event) \(model.trace.describe(event))\(annotation)")
         }
-        let earlier = state.lost.union(state.lostOutOfOrder).filter { $0 < state.moment - 14 }.sorted().prefix(5)
-        if !earlier.isEmpty {
-            lines.append("    also lost: \(earlier.map(model.trace.describe).joined(separator: "; "))")
+        let earlierLostEvents = state.lostEvents.union(state.lostOutOfOrder).filter { $0 < state.moment - 14 }.sorted()
+            .prefix(5)
+        if !earlierLostEvents.isEmpty {
+            lines.append("    also lost: \(earlierLostEvents.map(model.trace.describe).joined(separator: "; "))")
         }
-        for (event, tear) in state.torn.sorted(by: { $0.key < $1.key }) where event < state.moment - 14 {
+        for (event, tear) in state.tornWrites.sorted(by: { $0.key < $1.key }) where event < state.moment - 14 {
             lines.append("    only the \(tear) survived of: \(model.trace.describe(event))")
         }
         return lines.joined(separator: "\n")

@@ -6,12 +6,13 @@
 struct CrashModel {
     let trace: DiskTrace
     /// The indexes of the events that change directory entries.
-    let names: [Int]
+    let entryChangeEvents: [Int]
     /// For each event, the index of the barrier that made it durable, or `Int.max` if none did.
     private let durableFrom: [Int]
     /// For each moment, the number of directory entry changes that are durable.
     private let durableEntryChangeCounts: [Int]
-    /// For each moment: the number of acknowledged batches, the batch in progress, and the value of `recovered(at:)`.
+    /// For each moment: the number of acknowledged batches, the batch in progress, and the value of
+    /// `recoveredOperationCount(at:)`.
     private let progress: [(acknowledged: Int, batchInProgress: Int?, recovered: Int?)]
 
     /// All moments of the trace. A moment is a point between events: moment n precedes event n, and the last moment
@@ -20,22 +21,22 @@ struct CrashModel {
 
     init(_ trace: DiskTrace) {
         self.trace = trace
-        var names: [Int] = []
+        var entryChangeEvents: [Int] = []
         var durableFrom = [Int](repeating: .max, count: trace.events.count)
         var durableEntryChangeCounts = [0]
         var progress: [(acknowledged: Int, batchInProgress: Int?, recovered: Int?)] = [(0, nil, nil)]
-        var pending: [Int] = []
+        var unsyncedEvents: [Int] = []
         for (index, event) in trace.events.enumerated() {
             var durableCount = durableEntryChangeCounts[index]
             var (acknowledged, batchInProgress, recovered) = progress[index]
             switch event {
             case .sync(let barrier, let covered):
-                pending.removeAll { earlier in
+                unsyncedEvents.removeAll { earlier in
                     guard earlier < covered, barrier.covers(trace.events[earlier], at: earlier) else { return false }
                     durableFrom[earlier] = index
                     return true
                 }
-                if let last = names.lastIndex(where: { durableFrom[$0] <= index }) {
+                if let last = entryChangeEvents.lastIndex(where: { durableFrom[$0] <= index }) {
                     durableCount = max(durableCount, last + 1)
                 }
             case .mark(.begin(let batch)): batchInProgress = batch
@@ -43,32 +44,32 @@ struct CrashModel {
             case .mark(.recovered(let operations)): (batchInProgress, recovered) = (nil, operations)
             case .mark: break
             default:
-                pending.append(index)
-                if event.file == nil { names.append(index) }
+                unsyncedEvents.append(index)
+                if event.file == nil { entryChangeEvents.append(index) }
             }
             durableEntryChangeCounts.append(durableCount)
             progress.append((acknowledged, batchInProgress, recovered))
         }
-        self.names = names
+        self.entryChangeEvents = entryChangeEvents
         self.durableFrom = durableFrom
         self.durableEntryChangeCounts = durableEntryChangeCounts
         self.progress = progress
     }
 
-    func acknowledged(at moment: Int) -> Int { progress[moment].acknowledged }
+    func acknowledgedBatchCount(at moment: Int) -> Int { progress[moment].acknowledged }
     func batchInProgress(at moment: Int) -> Int? { progress[moment].batchInProgress }
     /// In a trace in which a worker was killed and a second worker reopened its files: the number of workload
     /// operations that the second worker found applied. `nil` until that worker has reported the number.
-    func recovered(at moment: Int) -> Int? { progress[moment].recovered }
+    func recoveredOperationCount(at moment: Int) -> Int? { progress[moment].recovered }
 
     /// The possible numbers of surviving directory entry changes: at least the durable changes, and at most all changes
     /// so far.
     func entryChangeCounts(at moment: Int) -> ClosedRange<Int> {
         var low = 0
-        var high = names.count
+        var high = entryChangeEvents.count
         while low < high {
             let middle = (low + high) / 2
-            if names[middle] < moment { low = middle + 1 } else { high = middle }
+            if entryChangeEvents[middle] < moment { low = middle + 1 } else { high = middle }
         }
         return min(durableEntryChangeCounts[moment], low)...low
     }
@@ -77,8 +78,8 @@ struct CrashModel {
 
     /// The directory entry changes among the first `count` that a power cut can undo, grouped by directory.
     func unsyncedEntryChanges(_ count: Int, at moment: Int) -> [Set<Int>] {
-        var directories: [DiskObject: Set<Int>] = [:]
-        for index in names[..<count] where !isDurable(index, at: moment) {
+        var directories: [DiskObjectID: Set<Int>] = [:]
+        for index in entryChangeEvents[..<count] where !isDurable(index, at: moment) {
             // A rename belongs to its destination directory.
             if let directory = trace.events[index].directories.last {
                 directories[directory, default: []].insert(index)
@@ -94,12 +95,12 @@ struct CrashModel {
     /// in an order in which they can be created.
     /// - Parameter lostOutOfOrder: the changes among the first `count` that are lost.
     func tree(
-        names count: Int, without lostOutOfOrder: Set<Int> = []
-    ) -> (directories: [String], files: [(path: String, file: DiskObject)]) {
-        var entries: [DiskObject: [String: DiskObject]] = [0: [:]]
+        afterEntryChanges count: Int, without lostOutOfOrder: Set<Int> = []
+    ) -> (directories: [String], files: [(path: String, file: DiskObjectID)]) {
+        var entries: [DiskObjectID: [String: DiskObjectID]] = [0: [:]]
         // The entries as the process saw them, including those that never reached the disk.
         var visibleEntries = entries
-        for index in names[..<count] {
+        for index in entryChangeEvents[..<count] {
             let survives = !lostOutOfOrder.contains(index)
             switch trace.events[index] {
             case .create(let directory, let name, let object, let isDirectory):
@@ -129,16 +130,16 @@ struct CrashModel {
             }
         }
         var directories: [String] = []
-        var files: [(path: String, file: DiskObject)] = []
-        var open: [(path: String, directory: DiskObject)] = [("", 0)]
-        while let (path, directory) = open.popLast() {
+        var files: [(path: String, file: DiskObjectID)] = []
+        var unvisited: [(path: String, directory: DiskObjectID)] = [("", 0)]
+        while let (path, directory) = unvisited.popLast() {
             for (name, object) in (entries[directory] ?? [:]).sorted(by: { $0.key < $1.key }) {
                 let entryPath = path.isEmpty ? name : "\(path)/\(name)"
                 if entries[object] == nil {
                     files.append((entryPath, object))
                 } else {
                     directories.append(entryPath)
-                    open.append((entryPath, object))
+                    unvisited.append((entryPath, object))
                 }
             }
         }
@@ -155,14 +156,18 @@ struct CrashState {
         case hole
     }
 
+    /// The time of the power cut, as the number of events that precede it.
     var moment: Int
     /// The number of directory entry changes that survive.
-    var names: Int
-    /// The event indexes of the directory entry changes, among the first `names`, that are lost nevertheless because
-    /// their directory was not synced. Some file systems preserve the order of entry changes only within a directory.
+    var entryChangeCount: Int
+    /// The event indexes of the directory entry changes, among the first `entryChangeCount`, that are lost nevertheless
+    /// because their directory was not synced. Some file systems preserve the order of entry changes only within a
+    /// directory.
     var lostOutOfOrder: Set<Int> = []
-    var lost: Set<Int> = []
-    var torn: [Int: Tear] = [:]
+    /// The indexes of the unsynced changes to files that are lost.
+    var lostEvents: Set<Int> = []
+    /// The surviving part of each torn write, by the index of its event.
+    var tornWrites: [Int: Tear] = [:]
 
     /// The surviving bytes of a write and their offset.
     static func survivingPart(of bytes: [UInt8], at offset: Int, _ tear: Tear) -> (

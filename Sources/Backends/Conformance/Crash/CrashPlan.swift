@@ -4,10 +4,11 @@ import KVProtocols
 /// then a random sample of the other outcomes, up to a limit.
 struct CrashPlan {
     private let model: CrashModel
-    private let bound: Int
+    private let maximumStateCount: Int
     /// The maximum number of unsynced events per moment that are lost, kept or torn individually.
-    private let maximumEvents: Int
-    private let subsets: Int
+    private let maximumEventsPerMoment: Int
+    /// The number of random subsets of the unsynced events that are lost at each moment.
+    private let randomSubsetCount: Int
     private let moments: [Int]
     /// The index of the first event after the first worker was killed, or 0 if no worker was killed. Earlier directory
     /// entry changes may be lost out of order.
@@ -15,35 +16,39 @@ struct CrashPlan {
     private var random: SplitMix64
     /// The signatures (hashes) of the states added so far. States with the same disk image and the same required
     /// content have the same signature, and are checked only once.
-    private var seen: Set<UInt64> = []
-    private var likely: [CrashState] = []
-    private var unlikely: [CrashState] = []
+    private var seenSignatures: Set<UInt64> = []
+    private var likelyStates: [CrashState] = []
+    private var unlikelyStates: [CrashState] = []
 
     /// Creates a plan for the trace of `model`.
-    /// - Parameter secondLife: limits the power cuts to these moments, in which a second worker ran on the files of a
-    ///   killed worker. By default, all moments are used.
-    init(_ model: CrashModel, seed: UInt64, bound: Int, isLong: Bool, secondLife: ClosedRange<Int>? = nil) {
+    /// - Parameter restartMoments: limits the power cuts to these moments, in which a second worker ran on the files of
+    ///   a killed worker. By default, all moments are used.
+    init(
+        _ model: CrashModel, seed: UInt64, maximumStateCount: Int, isLong: Bool, restartMoments: ClosedRange<Int>? = nil
+    ) {
         self.model = model
-        self.bound = bound
+        self.maximumStateCount = maximumStateCount
         // After a kill, later moments come first: only the first of several equal disk images is checked, and the
         // latest moment has the strictest requirements.
-        moments = secondLife.map { $0.reversed() } ?? Array(model.moments)
-        killEvent = secondLife?.lowerBound ?? 0
-        maximumEvents = isLong ? 40 : 10
-        subsets = isLong ? 8 : 2
+        moments = restartMoments.map { $0.reversed() } ?? Array(model.moments)
+        killEvent = restartMoments?.lowerBound ?? 0
+        maximumEventsPerMoment = isLong ? 40 : 10
+        randomSubsetCount = isLong ? 8 : 2
         random = SplitMix64(seed: seed)
     }
 
     /// Returns the states to check, simple states first.
     mutating func states() -> [CrashState] {
         for moment in moments {
-            for names in entryChangeCounts(model.entryChangeCounts(at: moment)) { add(moment, names) }
+            for entryChangeCount in sampleCounts(model.entryChangeCounts(at: moment)) {
+                addStates(moment, entryChangeCount)
+            }
         }
-        let isLast = { (state: CrashState) in killEvent > 0 && state.moment == moments[0] }
-        let last = likely.filter(isLast)
-        likely.removeAll(where: isLast)
-        let first = sample(likely, max(bound / 2, bound - unlikely.count))
-        return last + first + sample(unlikely, bound - first.count)
+        let isAtLastMoment = { (state: CrashState) in killEvent > 0 && state.moment == moments[0] }
+        let lastMomentStates = likelyStates.filter(isAtLastMoment)
+        likelyStates.removeAll(where: isAtLastMoment)
+        let likelySample = sample(likelyStates, max(maximumStateCount / 2, maximumStateCount - unlikelyStates.count))
+        return lastMomentStates + likelySample + sample(unlikelyStates, maximumStateCount - likelySample.count)
     }
 
     private mutating func sample(_ states: [CrashState], _ count: Int) -> [CrashState] {
@@ -53,7 +58,8 @@ struct CrashPlan {
         return indexes[..<count].sorted().map { states[$0] }
     }
 
-    private func entryChangeCounts(_ range: ClosedRange<Int>) -> [Int] {
+    /// Returns all counts in a short range, or else a few counts at both ends and in between.
+    private func sampleCounts(_ range: ClosedRange<Int>) -> [Int] {
         guard range.count > 6 else { return Array(range) }
         let steps = (0...3).map { range.lowerBound + $0 * (range.count - 1) / 4 }
         return Array(Set(steps + [range.lowerBound + 1, range.upperBound - 1, range.upperBound])).sorted()
@@ -61,56 +67,61 @@ struct CrashPlan {
 
     // MARK: The states at one moment
 
-    private mutating func add(_ moment: Int, _ names: Int) {
-        let files = Set(model.tree(names: names).files.map(\.file))
-        var signature = mix(UInt64(names) << 32 | UInt64(model.acknowledged(at: moment)), 1)
-        if let batchInProgress = model.batchInProgress(at: moment) { signature ^= mix(UInt64(batchInProgress), 2) }
-        if let recovered = model.recovered(at: moment) { signature ^= mix(UInt64(recovered), 8) }
+    private mutating func addStates(_ moment: Int, _ entryChangeCount: Int) {
+        let files = Set(model.tree(afterEntryChanges: entryChangeCount).files.map(\.file))
+        var signature = hash(UInt64(entryChangeCount) << 32 | UInt64(model.acknowledgedBatchCount(at: moment)), 1)
+        if let batchInProgress = model.batchInProgress(at: moment) { signature ^= hash(UInt64(batchInProgress), 2) }
+        if let recovered = model.recoveredOperationCount(at: moment) { signature ^= hash(UInt64(recovered), 8) }
         var unsynced: [Int] = []
         for event in 0..<moment {
             guard let file = model.trace.events[event].file, files.contains(file) else { continue }
-            signature ^= mix(UInt64(event), 3)
+            signature ^= hash(UInt64(event), 3)
             if !model.isDurable(event, at: moment) { unsynced.append(event) }
         }
-        let lossless = CrashState(moment: moment, names: names)
-        add(lossless, signature, isLikely: true)
-        for names in model.unsyncedEntryChanges(names, at: moment) where names.contains(where: { $0 < killEvent }) {
+        let lossless = CrashState(moment: moment, entryChangeCount: entryChangeCount)
+        addIfNew(lossless, signature, isLikely: true)
+        for directoryChanges in model.unsyncedEntryChanges(entryChangeCount, at: moment)
+        where directoryChanges.contains(where: { $0 < killEvent }) {
             var state = lossless
-            state.lostOutOfOrder = names
-            add(state, signature, isLikely: true)
+            state.lostOutOfOrder = directoryChanges
+            addIfNew(state, signature, isLikely: true)
         }
         guard !unsynced.isEmpty else { return }
-        add(losing(unsynced, lossless), signature, isLikely: true)
+        addIfNew(losing(unsynced, lossless), signature, isLikely: true)
         for event in sampleEvents(unsynced) {
-            add(losing([event], lossless), signature, isLikely: false)
-            add(losing(unsynced.filter { $0 != event }, lossless), signature, isLikely: false)
+            addIfNew(losing([event], lossless), signature, isLikely: false)
+            addIfNew(losing(unsynced.filter { $0 != event }, lossless), signature, isLikely: false)
             guard case .write(_, let offset, let bytes) = model.trace.events[event] else { continue }
             let tears: [CrashState.Tear] =
                 CrashState.tearOffset(offset, bytes.count) == nil ? [.hole] : [.beginning, .end, .hole]
             for tear in tears {
-                add(tearing(event, tear, unsynced, lossless), signature, isLikely: false)
+                addIfNew(tearing(event, tear, unsynced, lossless), signature, isLikely: false)
             }
         }
-        for _ in 0..<subsets {
-            add(losing(unsynced.filter { _ in random.below(2) == 0 }, lossless), signature, isLikely: false)
+        for _ in 0..<randomSubsetCount {
+            addIfNew(losing(unsynced.filter { _ in random.below(2) == 0 }, lossless), signature, isLikely: false)
         }
     }
 
     private func losing(_ events: [Int], _ state: CrashState) -> CrashState {
         var state = state
-        state.lost = Set(events)
+        state.lostEvents = Set(events)
         return state
     }
 
     /// Tears a write. A sector is written to the disk as a whole, so later writes to the lost sectors are lost, too.
     private func tearing(_ event: Int, _ tear: CrashState.Tear, _ unsynced: [Int], _ state: CrashState) -> CrashState {
         var state = state
-        state.torn = [event: tear]
+        state.tornWrites = [event: tear]
         guard case .write(let file, let offset, let bytes) = model.trace.events[event] else { return state }
         let sectors = CrashState.lostSectors(of: bytes.count, at: offset, tear)
         for later in unsynced where later > event {
-            guard case .write(file, let start, let more) = model.trace.events[later], !more.isEmpty else { continue }
-            if sectors.overlaps(start / 512..<(start + more.count - 1) / 512 + 1) { state.lost.insert(later) }
+            guard case .write(file, let start, let laterBytes) = model.trace.events[later], !laterBytes.isEmpty else {
+                continue
+            }
+            if sectors.overlaps(start / 512..<(start + laterBytes.count - 1) / 512 + 1) {
+                state.lostEvents.insert(later)
+            }
         }
         return state
     }
@@ -118,30 +129,30 @@ struct CrashPlan {
     /// Returns all events, or a random sample if there are too many. The sample includes the newest event, which a
     /// backend is most likely to have left unsynced.
     private mutating func sampleEvents(_ events: [Int]) -> [Int] {
-        guard events.count > maximumEvents else { return events }
+        guard events.count > maximumEventsPerMoment else { return events }
         var result = Set([events[events.count - 1]])
-        while result.count < maximumEvents { result.insert(events[random.below(events.count)]) }
+        while result.count < maximumEventsPerMoment { result.insert(events[random.below(events.count)]) }
         return result.sorted()
     }
 
-    private mutating func add(_ state: CrashState, _ signature: UInt64, isLikely: Bool) {
+    private mutating func addIfNew(_ state: CrashState, _ signature: UInt64, isLikely: Bool) {
         var signature = signature
-        for event in state.lost { signature ^= mix(UInt64(event), 3) }
-        for event in state.lostOutOfOrder { signature ^= mix(UInt64(event), 7) }
-        for (event, tear) in state.torn {
+        for event in state.lostEvents { signature ^= hash(UInt64(event), 3) }
+        for event in state.lostOutOfOrder { signature ^= hash(UInt64(event), 7) }
+        for (event, tear) in state.tornWrites {
             let kind: UInt64 =
                 switch tear {
                 case .beginning: 4
                 case .end: 5
                 case .hole: 6
                 }
-            signature ^= mix(UInt64(event), kind)
+            signature ^= hash(UInt64(event), kind)
         }
-        guard seen.insert(signature).inserted else { return }
-        if isLikely { likely.append(state) } else { unlikely.append(state) }
+        guard seenSignatures.insert(signature).inserted else { return }
+        if isLikely { likelyStates.append(state) } else { unlikelyStates.append(state) }
     }
 
-    private func mix(_ number: UInt64, _ kind: UInt64) -> UInt64 {
+    private func hash(_ number: UInt64, _ kind: UInt64) -> UInt64 {
         var random = SplitMix64(seed: number &* 16 &+ kind)
         return random.next()
     }

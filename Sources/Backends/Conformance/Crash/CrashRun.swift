@@ -15,15 +15,16 @@ struct CrashRun {
         let workload = Workload(seed: suite.seed, isLong: suite.isLong)
         let trace = try recordTrace()
         let model = CrashModel(trace)
-        guard model.acknowledged(at: trace.events.count) == workload.batches.count else {
+        guard model.acknowledgedBatchCount(at: trace.events.count) == workload.batches.count else {
             throw ConformanceFailure("the worker did not see all batches acknowledged")
         }
-        var plan = CrashPlan(model, seed: suite.seed, bound: suite.isLong ? 20_000 : 300, isLong: suite.isLong)
+        var plan = CrashPlan(
+            model, seed: suite.seed, maximumStateCount: suite.isLong ? 20_000 : 300, isLong: suite.isLong)
         let states = plan.states()
         let images = try ScratchDirectory.inMemory(for: suite)
         let check = CrashCheck(suite.factory, suite.options, model, workload)
         for (number, state) in states.enumerated() {
-            try check.check(state, in: images.empty("image"))
+            try check.check(state, in: images.makeEmptySubdirectory("image"))
             store.figures.crashStates += 1
             if (number + 1) % max(100, states.count / 10) == 0 {
                 suite.progress("\(number + 1) of \(states.count) power cuts")
@@ -33,8 +34,8 @@ struct CrashRun {
 
     private func recordTrace() throws -> DiskTrace {
         let scratch = try ScratchDirectory(in: suite.temporaryFolder)
-        let directory = try scratch.empty("store")
-        let recorder = try suite.recorder(of: directory)
+        let directory = try scratch.makeEmptySubdirectory("store")
+        let recorder = try suite.makeRecorder(for: directory)
         let job = suite.job(.workload, in: directory, isLong: suite.isLong)
         try TracedRun.run(suite.worker, job, scratch: "\(scratch.path)/worker", recorder)
         if let gap = recorder.trace.gaps.first { throw ConformanceSkip("the trace is incomplete: \(gap)") }
@@ -44,8 +45,8 @@ struct CrashRun {
 
 extension ConformanceSuite {
     /// Creates a recorder for the changes in an existing directory.
-    func recorder(of directory: String) throws -> DiskRecorder {
-        try DiskRecorder(directory: directory, rebuildable: rebuildableFiles)
+    func makeRecorder(for directory: String) throws -> DiskRecorder {
+        try DiskRecorder(directory: directory, rebuildableSuffixes: rebuildableFiles)
     }
 }
 
@@ -57,7 +58,7 @@ enum TracedRun {
     @discardableResult
     static func run(
         _ worker: ConformanceWorker?, _ job: WorkerJob, scratch: String, _ observer: any TraceObserver
-    ) throws -> [Mark] {
+    ) throws -> [ProgressMark] {
         let (marks, end, errorOutput) = try runUnchecked(worker, job, scratch: scratch, observer)
         return try WorkerOutcome.check(marks, end, errorOutput)
     }
@@ -65,17 +66,17 @@ enum TracedRun {
     /// Like `run`, but does not check how the worker exited.
     static func runUnchecked(
         _ worker: ConformanceWorker?, _ job: WorkerJob, scratch: String, _ observer: any TraceObserver
-    ) throws -> (marks: [Mark], end: WorkerExit, errorOutput: String) {
+    ) throws -> (marks: [ProgressMark], end: WorkerExit, errorOutput: String) {
         guard let worker else { throw ConformanceSkip("no worker is configured") }
-        let observer = Unchecked<any TraceObserver>(observer)
-        let result = Unchecked<(marks: [Mark], end: WorkerExit, errorOutput: String)?>(nil)
+        let observer = UncheckedBox<any TraceObserver>(observer)
+        let result = UncheckedBox<(marks: [ProgressMark], end: WorkerExit, errorOutput: String)?>(nil)
         // All ptrace calls must come from one thread. A dedicated thread also keeps the worker apart from the caller's
         // child processes.
         try Threads.run([
             {
                 let process = try WorkerProcess(worker, job, scratch: scratch)
                 let end = try Tracer(observer.value).run(process)
-                result.value = (process.writtenMarks.compactMap { Mark($0) }, end, process.errorOutput)
+                result.value = (process.writtenMarks.compactMap { ProgressMark($0) }, end, process.errorOutputSuffix)
             }
         ])
         guard let result = result.value else { throw ConformanceFailure("the worker returned no result") }
@@ -84,7 +85,7 @@ enum TracedRun {
 
     /// A box that passes a value between two threads. Safe as `@unchecked Sendable`, because one thread uses it while
     /// the other waits for that thread to exit.
-    private final class Unchecked<Value>: @unchecked Sendable {
+    private final class UncheckedBox<Value>: @unchecked Sendable {
         var value: Value
         init(_ value: Value) { self.value = value }
     }
@@ -92,7 +93,7 @@ enum TracedRun {
 
 /// Decides from a worker's marks (progress reports) and exit status whether the worker succeeded.
 enum WorkerOutcome {
-    static func check(_ marks: [Mark], _ end: WorkerExit, _ errorOutput: String) throws -> [Mark] {
+    static func check(_ marks: [ProgressMark], _ end: WorkerExit, _ errorOutput: String) throws -> [ProgressMark] {
         for mark in marks {
             if case .failed(let message) = mark { throw ConformanceFailure(message) }
         }

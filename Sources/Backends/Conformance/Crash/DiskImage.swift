@@ -8,12 +8,12 @@ struct DiskImage {
     /// Writes the files and directories of `state`.
     /// - Parameter directory: an existing, empty directory.
     func write(_ state: CrashState, to directory: String) throws {
-        let tree = model.tree(names: state.names, without: state.lostOutOfOrder)
+        let tree = model.tree(afterEntryChanges: state.entryChangeCount, without: state.lostOutOfOrder)
         for path in tree.directories where mkdir("\(directory)/\(path)", 0o700) != 0 {
             throw DiskImage.failure("a directory", path)
         }
-        var changes: [DiskObject: [Int]] = [:]
-        for event in 0..<state.moment where !state.lost.contains(event) {
+        var changes: [DiskObjectID: [Int]] = [:]
+        for event in 0..<state.moment where !state.lostEvents.contains(event) {
             if let file = model.trace.events[event].file { changes[file, default: []].append(event) }
         }
         for (path, file) in tree.files {
@@ -21,7 +21,7 @@ struct DiskImage {
             guard descriptor >= 0 else { throw DiskImage.failure("a file", path) }
             defer { close(descriptor) }
             for event in changes[file] ?? [] {
-                guard replayChange(event, state.torn[event], descriptor) else {
+                guard replayChange(event, state.tornWrites[event], descriptor) else {
                     throw DiskImage.failure(model.trace.describe(event), path)
                 }
             }
@@ -31,14 +31,16 @@ struct DiskImage {
     private func replayChange(_ event: Int, _ tear: CrashState.Tear?, _ descriptor: Int32) -> Bool {
         switch model.trace.events[event] {
         case .write(_, let offset, let bytes):
-            guard let tear else { return put(bytes[...], offset, descriptor) }
-            let (start, rest) = CrashState.survivingPart(of: bytes, at: offset, tear)
-            return put(rest, start, descriptor) && extend(descriptor, offset + bytes.count, only: tear == .hole)
+            guard let tear else { return writeBytes(bytes[...], offset, descriptor) }
+            let (start, survivingBytes) = CrashState.survivingPart(of: bytes, at: offset, tear)
+            return writeBytes(survivingBytes, start, descriptor)
+                && extendFile(descriptor, offset + bytes.count, onlyIf: tear == .hole)
         case .resize(_, let length): return ftruncate(descriptor, off_t(length)) == 0
         case .zero(_, let offset, let count, let extends):
-            let end = extends ? offset + count : min(offset + count, length(descriptor))
+            let end = extends ? offset + count : min(offset + count, fileLength(descriptor))
             let zeroes = [UInt8](repeating: 0, count: max(0, end - offset))
-            return put(zeroes[...], offset, descriptor) && extend(descriptor, offset + count, only: extends)
+            return writeBytes(zeroes[...], offset, descriptor)
+                && extendFile(descriptor, offset + count, onlyIf: extends)
         case .attribute(_, let name, let bytes):
             guard let bytes else { return fremovexattr(descriptor, name) == 0 || errno == ENODATA }
             return fsetxattr(descriptor, name, bytes, bytes.count, 0) == 0
@@ -46,16 +48,16 @@ struct DiskImage {
         }
     }
 
-    private func length(_ descriptor: Int32) -> Int {
+    private func fileLength(_ descriptor: Int32) -> Int {
         var status = stat()
         return fstat(descriptor, &status) == 0 ? Int(status.st_size) : 0
     }
 
-    private func extend(_ descriptor: Int32, _ end: Int, only condition: Bool) -> Bool {
-        !condition || length(descriptor) >= end || ftruncate(descriptor, off_t(end)) == 0
+    private func extendFile(_ descriptor: Int32, _ end: Int, onlyIf condition: Bool) -> Bool {
+        !condition || fileLength(descriptor) >= end || ftruncate(descriptor, off_t(end)) == 0
     }
 
-    private func put(_ bytes: ArraySlice<UInt8>, _ offset: Int, _ descriptor: Int32) -> Bool {
+    private func writeBytes(_ bytes: ArraySlice<UInt8>, _ offset: Int, _ descriptor: Int32) -> Bool {
         bytes.isEmpty
             || bytes.withUnsafeBytes { pwrite(descriptor, $0.baseAddress, $0.count, off_t(offset)) } == bytes.count
     }

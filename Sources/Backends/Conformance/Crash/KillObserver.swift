@@ -5,45 +5,46 @@ import Glibc
 final class KillObserver: TraceObserver {
     let recorder: DiskRecorder
     /// The zero-based number of the sync at which to kill the worker; `nil` to let it finish.
-    private let target: Int?
-    private var count = 0
+    private let targetSyncNumber: Int?
+    private var syncCount = 0
+    /// The number of the sync that each thread is currently in.
     private var syncsInProgress: [pid_t: Int] = [:]
     /// The threads that are inside a system call that may change files.
-    private var changing: Set<pid_t> = []
+    private var threadsChangingFiles: Set<pid_t> = []
     /// Maps each sync's number to the index of its event in the trace.
-    private(set) var events: [Int: Int] = [:]
+    private(set) var syncEventIndexes: [Int: Int] = [:]
     private(set) var hasKilled = false
     /// Whether the trace contains everything that the killed process did.
-    private(set) var isComplete = true
+    private(set) var isTraceComplete = true
 
-    init(_ recorder: DiskRecorder, target: Int?) {
+    init(_ recorder: DiskRecorder, targetSyncNumber: Int?) {
         self.recorder = recorder
-        self.target = target
+        self.targetSyncNumber = targetSyncNumber
     }
 
     func willEnter(_ call: SystemCall) -> Intervention {
         _ = recorder.willEnter(call)
         guard !hasKilled else { return .none }
-        guard let isWrite = recorder.isSync(call) else {
-            if KillObserver.changesFiles(call) { changing.insert(call.thread) }
+        guard let isSynchronousWrite = recorder.classifySync(call) else {
+            if KillObserver.changesFiles(call) { threadsChangingFiles.insert(call.thread) }
             return .none
         }
-        let number = count
-        count += 1
+        let number = syncCount
+        syncCount += 1
         syncsInProgress[call.thread] = number
-        guard number == target else { return .none }
+        guard number == targetSyncNumber else { return .none }
         hasKilled = true
-        isComplete = changing.isEmpty
+        isTraceComplete = threadsChangingFiles.isEmpty
         recorder.ignoresSyncs = true
-        return isWrite ? .killAfterCall : .kill
+        return isSynchronousWrite ? .killAfterCall : .kill
     }
 
     func didLeave(_ call: SystemCall, result: Int64) {
-        changing.remove(call.thread)
-        let new = recorder.record(call, result: result)
+        threadsChangingFiles.remove(call.thread)
+        let newEvents = recorder.record(call, result: result)
         // A synchronous write produces two events, and the sync is the second.
-        if let number = syncsInProgress.removeValue(forKey: call.thread), !new.isEmpty {
-            events[number] = new.endIndex - 1
+        if let number = syncsInProgress.removeValue(forKey: call.thread), !newEvents.isEmpty {
+            syncEventIndexes[number] = newEvents.endIndex - 1
         }
     }
 

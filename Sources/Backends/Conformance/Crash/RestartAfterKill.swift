@@ -10,14 +10,14 @@ struct RestartAfterKill {
     private let suite: ConformanceSuite
     private let workload: Workload
     private let scratch: ScratchDirectory
-    private let images: ScratchDirectory
+    private let imageScratch: ScratchDirectory
 
     init(_ store: ConformanceStore) throws {
         self.store = store
         suite = store.suite
         workload = Workload(seed: suite.seed, isLong: false)
         scratch = try ScratchDirectory(in: suite.temporaryFolder)
-        images = try ScratchDirectory.inMemory(for: suite)
+        imageScratch = try ScratchDirectory.inMemory(for: suite)
     }
 
     func run() throws {
@@ -25,17 +25,17 @@ struct RestartAfterKill {
         let trace = observer.recorder.trace
         if let gap = trace.gaps.first { throw ConformanceSkip("the trace is incomplete: \(gap)") }
         let model = CrashModel(trace)
-        var phase = Mark.opening
+        var phase = ProgressMark.opening
         var points: [FaultPoint] = []
-        let numbers = Dictionary(uniqueKeysWithValues: observer.events.map { ($0.value, $0.key) })
+        let syncNumbersByEvent = Dictionary(uniqueKeysWithValues: observer.syncEventIndexes.map { ($0.value, $0.key) })
         for (index, event) in trace.events.enumerated() {
             if case .mark(let mark) = event { phase = mark }
-            guard let number = numbers[index], model.isEffective(barrier: index) else { continue }
+            guard let number = syncNumbersByEvent[index], model.isEffective(barrier: index) else { continue }
             points.append(FaultPoint(number: number, phase: phase, callDescription: trace.describe(index)))
         }
-        let chosen = FaultPoint.sample(of: points, atMost: suite.isLong ? 200 : 20, seed: suite.seed)
+        let killPoints = FaultPoint.sample(of: points, atMost: suite.isLong ? 200 : 20, seed: suite.seed)
         var checkedCount = 0
-        for (number, point) in chosen.enumerated() {
+        for (number, point) in killPoints.enumerated() {
             do {
                 if try check(point) { checkedCount += 1 }
             } catch let failure as ConformanceFailure {
@@ -45,7 +45,7 @@ struct RestartAfterKill {
                     store was reopened: \(failure.message)
                     """)
             }
-            if number % 10 == 9 { suite.progress("\(number + 1) of \(chosen.count) restarts after a kill") }
+            if number % 10 == 9 { suite.progress("\(number + 1) of \(killPoints.count) restarts after a kill") }
         }
         guard checkedCount > 0 else { throw ConformanceSkip("the backend made no sync call that could be interrupted") }
     }
@@ -53,8 +53,8 @@ struct RestartAfterKill {
     private var directory: String { "\(scratch.path)/store" }
 
     private func runFirstWorker(killedAt target: Int?) throws -> KillObserver {
-        let directory = try scratch.empty("store")
-        let observer = KillObserver(try suite.recorder(of: directory), target: target)
+        let directory = try scratch.makeEmptySubdirectory("store")
+        let observer = KillObserver(try suite.makeRecorder(for: directory), targetSyncNumber: target)
         let outcome = try TracedRun.runUnchecked(
             suite.worker, suite.job(.workload, in: directory), scratch: "\(scratch.path)/worker", observer)
         if !observer.hasKilled { _ = try WorkerOutcome.check(outcome.marks, outcome.end, outcome.errorOutput) }
@@ -68,9 +68,9 @@ struct RestartAfterKill {
         let observer = try runFirstWorker(killedAt: point.number)
         // The backend's threads may run in a different order than in the first run, so the kill may not happen, or may
         // interrupt another thread's change.
-        guard observer.hasKilled, observer.isComplete else { return false }
+        guard observer.hasKilled, observer.isTraceComplete else { return false }
         let recorder = observer.recorder
-        let kill = recorder.trace.events.count
+        let killMoment = recorder.trace.events.count
         recorder.ignoresSyncs = false
         try TracedRun.run(
             suite.worker, suite.job(.secondLife, in: directory), scratch: "\(scratch.path)/worker", recorder)
@@ -79,10 +79,10 @@ struct RestartAfterKill {
         let check = CrashCheck(suite.factory, suite.options, model, workload)
         try check.checkRecoveredState(isAtomic: store.backend.capabilities.atomicBatches)
         var plan = CrashPlan(
-            model, seed: suite.seed, bound: suite.isLong ? 400 : 30, isLong: suite.isLong,
-            secondLife: kill...recorder.trace.events.count)
+            model, seed: suite.seed, maximumStateCount: suite.isLong ? 400 : 30, isLong: suite.isLong,
+            restartMoments: killMoment...recorder.trace.events.count)
         for state in plan.states() {
-            try check.check(state, in: images.empty("image"))
+            try check.check(state, in: imageScratch.makeEmptySubdirectory("image"))
             store.figures.crashStates += 1
         }
         return true

@@ -16,7 +16,7 @@ final class ScratchDirectory {
     deinit { FileTree.remove(path) }
 
     /// Creates an empty subdirectory, replacing any existing directory of that name, and returns its path.
-    func empty(_ name: String) throws -> String {
+    func makeEmptySubdirectory(_ name: String) throws -> String {
         let directory = "\(path)/\(name)"
         FileTree.remove(directory)
         guard mkdir(directory, 0o700) == 0 else {
@@ -31,7 +31,8 @@ final class ScratchDirectory {
         if access("/dev/shm", W_OK) == 0 {
             let directory = try ScratchDirectory(in: "/dev/shm")
             let context = BackendContext(
-                path: try directory.empty("trial"), partitions: ConformanceSuite.partitions, options: suite.options)
+                path: try directory.makeEmptySubdirectory("trial"), partitions: ConformanceSuite.partitions,
+                options: suite.options)
             do throws(StorageError) {
                 let backend = try suite.factory.open(context)
                 try backend.apply([.metadata(.node, "trial", [1])])

@@ -20,7 +20,8 @@ enum FaultKind: String, CaseIterable {
     /// One call that removes a file or directory fails.
     case failedRemoval
 
-    var code: Int32 {
+    /// The `errno` with which the affected system calls fail.
+    var errorNumber: Int32 {
         switch self {
         case .full, .cutShort, .fullOnce: ENOSPC
         case .failedSync, .failedRead, .failedRemoval: EIO
@@ -29,7 +30,7 @@ enum FaultKind: String, CaseIterable {
     }
 
     /// The error codes with which a backend may reject a batch after this fault.
-    var allowedCodes: [String] {
+    var allowedErrorCodes: [String] {
         switch self {
         case .full, .cutShort, .fullOnce: ["full", "poisoned"]
         case .failedSync: ["poisoned"]
@@ -45,7 +46,7 @@ struct FaultPoint {
     /// The zero-based number of the call among those that this kind of fault affects.
     var number: Int
     /// The worker's step at the time of the call, as given by its last mark (progress report).
-    var phase: Mark
+    var phase: ProgressMark
     var callDescription: String
 
     /// A key that groups similar calls, to distinguish rare calls from frequent calls. It consists of the system call,
@@ -53,21 +54,21 @@ struct FaultPoint {
     var similarityKey: String {
         let parts = callDescription.split(separator: "/", omittingEmptySubsequences: false)
         let name = parts.last ?? ""
-        let end = name.lastIndex { $0 == "-" || $0 == "." }.map { name[$0...] } ?? ""
-        return (callDescription.split(separator: " ").prefix(1) + parts.dropLast() + [end.prefix(12)]).joined(
+        let suffix = name.lastIndex { $0 == "-" || $0 == "." }.map { name[$0...] } ?? ""
+        return (callDescription.split(separator: " ").prefix(1) + parts.dropLast() + [suffix.prefix(12)]).joined(
             separator: "/")
     }
 
-    /// Chooses at most `bound` points at random, spread over the groups of similar calls.
-    static func sample(of points: [FaultPoint], atMost bound: Int, seed: UInt64) -> [FaultPoint] {
-        guard points.count > bound else { return points }
+    /// Chooses at most `maximumCount` points at random, spread over the groups of similar calls.
+    static func sample(of points: [FaultPoint], atMost maximumCount: Int, seed: UInt64) -> [FaultPoint] {
+        guard points.count > maximumCount else { return points }
         var random = SplitMix64(seed: seed)
         var groups = Dictionary(grouping: points, by: \.similarityKey).sorted {
             ($0.value.count, $0.key) < ($1.value.count, $1.key)
         }.map(\.value)
         var result: [FaultPoint] = []
-        while result.count < bound {
-            for index in groups.indices where !groups[index].isEmpty && result.count < bound {
+        while result.count < maximumCount {
+            for index in groups.indices where !groups[index].isEmpty && result.count < maximumCount {
                 result.append(groups[index].remove(at: random.below(groups[index].count)))
             }
         }
@@ -84,10 +85,11 @@ final class FaultObserver: TraceObserver {
     /// All calls that could be made to fail.
     private(set) var points: [FaultPoint] = []
     /// Maps each sync's number to the index of its event in the trace.
-    private(set) var syncEvents: [Int: Int] = [:]
-    private(set) var injected: FaultPoint?
-    private var open: [pid_t: Int] = [:]
-    private var isInjecting = false
+    private(set) var syncEventIndexes: [Int: Int] = [:]
+    private(set) var injectedPoint: FaultPoint?
+    /// The number of the sync that each thread is currently in.
+    private var syncsInProgress: [pid_t: Int] = [:]
+    private var isDiskFull = false
 
     init(_ recorder: DiskRecorder, _ kind: FaultKind, target: Int?) {
         self.recorder = recorder
@@ -98,30 +100,32 @@ final class FaultObserver: TraceObserver {
     func willEnter(_ call: SystemCall) -> Intervention {
         _ = recorder.willEnter(call)
         guard isAffected(call), let phase else { return .none }
-        let point = FaultPoint(number: points.count, phase: phase, callDescription: "\(call.kind)\(file(call))")
-        if kind == .failedSync { open[call.thread] = points.count }
+        let point = FaultPoint(number: points.count, phase: phase, callDescription: "\(call.kind)\(describeFile(call))")
+        if kind == .failedSync { syncsInProgress[call.thread] = points.count }
         points.append(point)
-        if isInjecting { return .fail(kind.code) }
+        if isDiskFull { return .fail(kind.errorNumber) }
         guard point.number == target else { return .none }
-        injected = point
+        injectedPoint = point
         // The data of a failed synchronous write is visible but not on disk, as when the device fails after the kernel
         // has copied the data.
-        if kind == .failedSync, recorder.isSync(call) == true { return .failAfterCall(kind.code) }
-        isInjecting = kind == .full || kind == .cutShort
+        if kind == .failedSync, recorder.classifySync(call) == true { return .failAfterCall(kind.errorNumber) }
+        isDiskFull = kind == .full || kind == .cutShort
         if kind == .cutShort, call.kind == .write || call.kind == .pwrite, call.integer(2) > 1 {
             return .shorten(call.integer(2) / 2)
         }
-        return .fail(kind.code)
+        return .fail(kind.errorNumber)
     }
 
     func didLeave(_ call: SystemCall, result: Int64) {
-        let new = recorder.record(call, result: result)
+        let newEvents = recorder.record(call, result: result)
         // A synchronous write produces two events, and the sync is the second.
-        if let point = open.removeValue(forKey: call.thread), !new.isEmpty { syncEvents[point] = new.endIndex - 1 }
+        if let point = syncsInProgress.removeValue(forKey: call.thread), !newEvents.isEmpty {
+            syncEventIndexes[point] = newEvents.endIndex - 1
+        }
         // Once the backend's operation has failed or succeeded, the disk has space again.
-        if isInjecting, case .mark(let mark)? = new.last {
+        if isDiskFull, case .mark(let mark)? = newEvents.last {
             switch mark {
-            case .rejected, .acknowledged, .opened, .closed, .read: isInjecting = false
+            case .rejected, .acknowledged, .opened, .closed, .read: isDiskFull = false
             default: break
             }
         }
@@ -129,7 +133,7 @@ final class FaultObserver: TraceObserver {
 
     /// The worker's current step, as given by its last mark (progress report). `nil` if no fault may be injected now,
     /// for example while the worker checks the effect of a fault.
-    private var phase: Mark? {
+    private var phase: ProgressMark? {
         for event in recorder.trace.events.reversed() {
             guard case .mark(let mark) = event else { continue }
             switch mark {
@@ -145,8 +149,8 @@ final class FaultObserver: TraceObserver {
     /// The path of the file that a call affects, after a space; empty if there is no such file.
     /// `FaultPoint.similarityKey` drops the parts of the path that differ between records, so that frequent kinds of
     /// calls do not crowd out rare kinds in the sample.
-    private func file(_ call: SystemCall) -> String {
-        let directoryEntry: (directory: DiskObject, name: String)?
+    private func describeFile(_ call: SystemCall) -> String {
+        let directoryEntry: (directory: DiskObjectID, name: String)?
         switch call.kind {
         case .open, .creat, .rename, .mkdir, .link, .unlink, .rmdir, .setxattr:
             directoryEntry = recorder.directoryEntry(call, path: 0)
@@ -160,7 +164,7 @@ final class FaultObserver: TraceObserver {
 
     private func isAffected(_ call: SystemCall) -> Bool {
         // After a short write, every call that needs space fails.
-        let kind = kind == .fullOnce || kind == .cutShort && isInjecting ? .full : kind
+        let kind = kind == .fullOnce || kind == .cutShort && isDiskFull ? .full : kind
         switch (kind, call.kind) {
         case (.full, .write), (.full, .pwrite), (.full, .writev), (.full, .pwritev), (.full, .pwritev2),
             (.full, .fsetxattr), (.full, .fallocate), (.cutShort, .write), (.cutShort, .pwrite):
@@ -173,7 +177,7 @@ final class FaultObserver: TraceObserver {
         case (.full, .mkdirat), (.full, .renameat), (.full, .renameat2), (.full, .linkat):
             return recorder.isInStoreDirectory(call, path: 1, from: 0)
         // `sync()` cannot return an error.
-        case (.failedSync, let name) where name != .sync: return recorder.isSync(call) != nil
+        case (.failedSync, let name) where name != .sync: return recorder.classifySync(call) != nil
         case (.failedRead, .read), (.failedRead, .pread), (.failedRead, .readv), (.failedRead, .preadv),
             (.failedRead, .getdents):
             return recorder.object(call, 0) != nil
@@ -187,10 +191,11 @@ final class FaultObserver: TraceObserver {
     }
 
     private func isCreation(_ call: SystemCall) -> Bool {
-        let hasDirectory = call.kind == .openat
-        let flags = call.kind == .creat ? O_CREAT : call.descriptor(hasDirectory ? 2 : 1)
+        let hasDirectoryArgument = call.kind == .openat
+        let flags = call.kind == .creat ? O_CREAT : call.descriptor(hasDirectoryArgument ? 2 : 1)
         guard flags & O_CREAT != 0,
-            let directoryEntry = recorder.directoryEntry(call, path: hasDirectory ? 1 : 0, from: hasDirectory ? 0 : nil)
+            let directoryEntry = recorder.directoryEntry(
+                call, path: hasDirectoryArgument ? 1 : 0, from: hasDirectoryArgument ? 0 : nil)
         else { return false }
         return !recorder.hasEntry(directoryEntry.directory, directoryEntry.name)
     }

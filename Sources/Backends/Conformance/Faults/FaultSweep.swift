@@ -23,12 +23,12 @@ struct FaultSweep {
         let (observer, _) = try runWorker(target: nil)
         let targets = selectTargets(observer)
         guard !targets.isEmpty else { throw ConformanceSkip("the backend makes no call that this fault applies to") }
-        var injected = 0
+        var injectedCount = 0
         for (number, target) in targets.enumerated() {
-            if try checkFault(target) { injected += 1 }
+            if try checkFault(target) { injectedCount += 1 }
             if number % 10 == 9 { suite.progress("\(number + 1) of \(targets.count) faults (\(kind.rawValue))") }
         }
-        guard injected > 0 else { throw ConformanceSkip("the backend's system calls are not repeatable") }
+        guard injectedCount > 0 else { throw ConformanceSkip("the backend's system calls are not repeatable") }
     }
 
     /// The calls to fail: all calls if their number is within the limit, and otherwise a sample from each group of
@@ -38,21 +38,23 @@ struct FaultSweep {
         if kind == .failedSync {
             // A backend need not report the failure of a sync that had nothing to make durable.
             let model = CrashModel(observer.recorder.trace)
-            points = points.filter { observer.syncEvents[$0.number].map { model.isEffective(barrier: $0) } ?? false }
+            points = points.filter {
+                observer.syncEventIndexes[$0.number].map { model.isEffective(barrier: $0) } ?? false
+            }
         }
-        let bound = suite.isLong ? 1_000 : kind == .descriptors ? 48 : 16
-        return FaultPoint.sample(of: points, atMost: bound, seed: suite.seed)
+        let maximumTargets = suite.isLong ? 1_000 : kind == .descriptors ? 48 : 16
+        return FaultPoint.sample(of: points, atMost: maximumTargets, seed: suite.seed)
     }
 
-    private func runWorker(target: Int?) throws -> (FaultObserver, [Mark]) {
-        let directory = try scratch.empty("store")
-        let observer = FaultObserver(try suite.recorder(of: directory), kind, target: target)
+    private func runWorker(target: Int?) throws -> (FaultObserver, [ProgressMark]) {
+        let directory = try scratch.makeEmptySubdirectory("store")
+        let observer = FaultObserver(try suite.makeRecorder(for: directory), kind, target: target)
         do {
             let marks = try TracedRun.run(
                 suite.worker, suite.job(.faults, in: directory), scratch: "\(scratch.path)/worker", observer)
             return (observer, marks)
         } catch let failure as ConformanceFailure {
-            throw ConformanceFailure(describe(observer.injected) + failure.message)
+            throw ConformanceFailure(describe(observer.injectedPoint) + failure.message)
         }
     }
 
@@ -67,7 +69,7 @@ struct FaultSweep {
     private func checkFault(_ target: FaultPoint) throws -> Bool {
         let (observer, marks) = try runWorker(target: target.number)
         // The backend's threads may run in a different order than in the first run, so the target call may not occur.
-        guard let injected = observer.injected else { return false }
+        guard let injected = observer.injectedPoint else { return false }
         store.figures.faults += 1
         guard case .begin(let batch) = injected.phase else { return true }
         let response = marks.drop { $0 != .begin(batch) }.first {
@@ -79,10 +81,10 @@ struct FaultSweep {
         let note = marks.compactMap { if case .note(let text) = $0 { text } else { nil } }.first ?? ""
         switch response {
         case .rejected(_, let code):
-            guard kind.allowedCodes.contains(code) else {
+            guard kind.allowedErrorCodes.contains(code) else {
                 throw ConformanceFailure(
                     describe(injected)
-                        + "expected the error \(kind.allowedCodes.joined(separator: " or ")), found \(note)")
+                        + "expected the error \(kind.allowedErrorCodes.joined(separator: " or ")), found \(note)")
             }
         case .acknowledged where kind == .failedSync:
             throw ConformanceFailure(describe(injected) + "the batch was acknowledged although one of its syncs failed")

@@ -38,7 +38,7 @@ public struct OperationScript: Hashable, Sendable {
     /// Runs the script on a new store.
     /// - Returns: the backend's failure, if any.
     /// - Throws: if the store cannot be opened.
-    func failure(in suite: ConformanceSuite) throws -> ConformanceFailure? {
+    func firstFailure(in suite: ConformanceSuite) throws -> ConformanceFailure? {
         let store = try ConformanceStore(suite)
         defer { store.discard() }
         var state = ReferenceState()
@@ -56,6 +56,7 @@ public struct OperationScript: Hashable, Sendable {
         return nil
     }
 
+    /// Runs one step, and returns a description of the mismatch if its result differs from the reference.
     private static func run(_ step: ScriptStep, _ store: ConformanceStore, _ state: inout ReferenceState) throws
         -> String?
     {
@@ -66,12 +67,14 @@ public struct OperationScript: Hashable, Sendable {
         case .read(let key):
             let found = try store.read(key)
             return found == state.records[key]
-                ? nil : "found \(ReferenceState.text(found)) instead of \(ReferenceState.text(state.records[key]))"
+                ? nil
+                : "found \(ReferenceState.describe(found)) instead of \(ReferenceState.describe(state.records[key]))"
         case .version(let key):
             let found = try store.backend.version(key.partition, key)
-            let wanted = state.records[key]?.version
-            return found == wanted
-                ? nil : "found \(found.map(\.description) ?? "none") instead of \(wanted.map(\.description) ?? "none")"
+            let expected = state.records[key]?.version
+            return found == expected
+                ? nil
+                : "found \(found.map(\.description) ?? "none") instead of \(expected.map(\.description) ?? "none")"
         case .scan(let request): return difference(try store.scan(request), request, state)
         case .metadata(let scope, let name):
             let found = try store.backend.metadata(scope, name)
@@ -86,25 +89,25 @@ public struct OperationScript: Hashable, Sendable {
     private static func difference(
         _ found: [ScanPage.Entry], _ request: ScanRequest, _ state: ReferenceState
     ) -> String? {
-        let wanted = state.records.filter { key, _ in
+        let expected = state.records.filter { key, _ in
             key.partition == request.partition && request.after.map { $0 < key } ?? true
                 && key.hasPrefix(request.prefix)
         }.sorted { $0.key < $1.key }
-        guard found.map(\.key) == wanted.map(\.key) else {
-            return "found the keys \(list(found.map(\.key))) instead of \(list(wanted.map(\.key)))"
+        guard found.map(\.key) == expected.map(\.key) else {
+            return "found the keys \(describeKeys(found.map(\.key))) instead of \(describeKeys(expected.map(\.key)))"
         }
-        for (entry, (key, record)) in zip(found, wanted) {
+        for (entry, (key, record)) in zip(found, expected) {
             var record = record
             if !request.values, record.value != nil { record.value = [] }
             if entry.record != record {
-                return "\(OperationText.quoted(key)) has \(ReferenceState.text(entry.record)) instead of "
-                    + ReferenceState.text(record)
+                return "\(OperationText.quoted(key)) has \(ReferenceState.describe(entry.record)) instead of "
+                    + ReferenceState.describe(record)
             }
         }
         return nil
     }
 
-    private static func list(_ keys: [Key]) -> String {
+    private static func describeKeys(_ keys: [Key]) -> String {
         "[" + keys.prefix(8).map(OperationText.quoted).joined(separator: " ") + (keys.count > 8 ? " …]" : "]")
     }
 }
@@ -128,27 +131,27 @@ private struct ScriptGenerator {
 
     mutating func nextStep() -> ScriptStep {
         switch random.below(20) {
-        case 0..<8: return .apply((0..<1 + random.below(random.below(8) == 0 ? 40 : 6)).map { _ in operation() })
-        case 8..<11: return .read(key())
-        case 11: return .version(key())
-        case 12..<16: return .scan(request())
-        case 16: return .metadata(scope(), name())
+        case 0..<8: return .apply((0..<1 + random.below(random.below(8) == 0 ? 40 : 6)).map { _ in randomOperation() })
+        case 8..<11: return .read(randomKey())
+        case 11: return .version(randomKey())
+        case 12..<16: return .scan(randomScanRequest())
+        case 16: return .metadata(randomScope(), randomName())
         case 17: return .statistics
-        default: return random.below(2) == 0 ? .reopen : .read(key())
+        default: return random.below(2) == 0 ? .reopen : .read(randomKey())
         }
     }
 
-    private mutating func key() -> Key { keys[random.below(keys.count)] }
+    private mutating func randomKey() -> Key { keys[random.below(keys.count)] }
 
-    private mutating func name() -> String { Workload.names[random.below(3)] }
+    private mutating func randomName() -> String { Workload.metadataNames[random.below(3)] }
 
-    private mutating func scope() -> MetadataScope {
+    private mutating func randomScope() -> MetadataScope {
         random.below(2) == 0 ? .node : .partition(PartitionID(UInt16(random.below(ConformanceSuite.partitions))))
     }
 
-    private mutating func value() -> [UInt8] {
-        let longest = [0, 3, 40, 600, 9_000][random.below(5)]
-        var value = [UInt8](repeating: UInt8(random.below(256)), count: random.below(longest + 1))
+    private mutating func randomValue() -> [UInt8] {
+        let maximumLength = [0, 3, 40, 600, 9_000][random.below(5)]
+        var value = [UInt8](repeating: UInt8(random.below(256)), count: random.below(maximumLength + 1))
         for _ in 0..<min(3, value.count) { value[random.below(value.count)] = UInt8(random.below(256)) }
         return value
     }
@@ -162,21 +165,21 @@ private struct ScriptGenerator {
             value: value, expiresAt: random.below(4) == 0 ? random.next() : 0)
     }
 
-    private mutating func operation() -> StorageOperation {
-        let key = key()
+    private mutating func randomOperation() -> StorageOperation {
+        let key = randomKey()
         switch random.below(100) {
-        case 0..<60: return .put(key.partition, key, record(key, value()))
+        case 0..<60: return .put(key.partition, key, record(key, randomValue()))
         case 60..<74: return .put(key.partition, key, record(key, nil))
         case 74..<86: return .purge(key.partition, key)
-        case 86..<96: return .metadata(scope(), name(), random.below(4) == 0 ? nil : value())
+        case 86..<96: return .metadata(randomScope(), randomName(), random.below(4) == 0 ? nil : randomValue())
         default: return .wipe(key.partition)
         }
     }
 
-    private mutating func request() -> ScanRequest {
-        let key = key()
+    private mutating func randomScanRequest() -> ScanRequest {
+        let key = randomKey()
         return ScanRequest(
-            partition: key.partition, after: random.below(2) == 0 ? self.key() : nil,
+            partition: key.partition, after: random.below(2) == 0 ? self.randomKey() : nil,
             prefix: random.below(3) == 0 ? Array(key.bytes.prefix(1 + random.below(3))) : [],
             limit: 1 + random.below(random.below(2) == 0 ? 3 : 50), values: random.below(2) == 0)
     }

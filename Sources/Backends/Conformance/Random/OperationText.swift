@@ -26,7 +26,7 @@ enum OperationText {
         return text + "\""
     }
 
-    static func scope(_ scope: MetadataScope) -> String {
+    static func formatScope(_ scope: MetadataScope) -> String {
         switch scope {
         case .node: "node"
         case .partition(let partition): "\(partition.rawValue)"
@@ -38,7 +38,7 @@ enum OperationText {
         return text.count == 1 ? "0" + text : text
     }
 
-    private static func value(_ bytes: [UInt8]?) -> String {
+    private static func formatValue(_ bytes: [UInt8]?) -> String {
         guard let bytes else { return "-" }
         if bytes.isEmpty { return "empty" }
         var runs: [(byte: UInt8, count: Int)] = []
@@ -51,9 +51,10 @@ enum OperationText {
     static func text(_ operation: StorageOperation) -> String {
         switch operation {
         case .put(_, let key, let record):
-            "put \(quoted(key)) \(record.version) \(record.expiresAt) \(value(record.value))"
+            "put \(quoted(key)) \(record.version) \(record.expiresAt) \(formatValue(record.value))"
         case .purge(_, let key): "purge \(quoted(key))"
-        case .metadata(let scope, let name, let bytes): "metadata \(self.scope(scope)) \(name) \(value(bytes))"
+        case .metadata(let scope, let name, let bytes):
+            "metadata \(self.formatScope(scope)) \(name) \(formatValue(bytes))"
         case .wipe(let partition): "wipe \(partition.rawValue)"
         }
     }
@@ -63,37 +64,37 @@ enum OperationText {
         case .apply(let batch): return (["apply"] + batch.map { "  " + text($0) }).joined(separator: "\n")
         case .read(let key): return "read \(quoted(key))"
         case .version(let key): return "version \(quoted(key))"
-        case .metadata(let scope, let name): return "metadata \(self.scope(scope)) \(name)"
+        case .metadata(let scope, let name): return "metadata \(self.formatScope(scope)) \(name)"
         case .statistics: return "statistics"
         case .reopen: return "reopen"
         case .scan(let request):
             var text = "scan \(request.partition.rawValue)"
             if let after = request.after { text += " after \(quoted(after))" }
-            if !request.prefix.isEmpty { text += " prefix \(value(request.prefix))" }
+            if !request.prefix.isEmpty { text += " prefix \(formatValue(request.prefix))" }
             return text + " limit \(request.limit)\(request.values ? " values" : "")"
         }
     }
 
     // MARK: Parsing
 
-    static func key(_ text: Substring) -> Key? {
+    static func parseKey(_ text: Substring) -> Key? {
         guard text.count >= 2, text.first == "\"", text.last == "\"" else { return nil }
         var bytes: [UInt8] = []
-        var rest = text.utf8.dropFirst().dropLast()
-        while let byte = rest.popFirst() {
+        var remaining = text.utf8.dropFirst().dropLast()
+        while let byte = remaining.popFirst() {
             guard byte == UInt8(ascii: "%") else {
                 bytes.append(byte)
                 continue
             }
-            guard let value = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16) else { return nil }
+            guard let value = UInt8(String(decoding: remaining.prefix(2), as: UTF8.self), radix: 16) else { return nil }
             bytes.append(value)
-            rest = rest.dropFirst(2)
+            remaining = remaining.dropFirst(2)
         }
         return Key(unchecked: bytes)
     }
 
     /// Parses a value. Returns `.some(nil)` for `-`, and `nil` if the text is invalid.
-    static func bytes(_ text: Substring) -> [UInt8]?? {
+    static func parseValue(_ text: Substring) -> [UInt8]?? {
         if text == "-" { return .some(nil) }
         if text == "empty" { return [] }
         var result: [UInt8] = []
@@ -107,55 +108,55 @@ enum OperationText {
         return result
     }
 
-    static func scope(_ text: Substring) -> MetadataScope? {
+    static func parseScope(_ text: Substring) -> MetadataScope? {
         text == "node" ? .node : UInt16(text).map { .partition(PartitionID($0)) }
     }
 
-    static func operation(_ words: [Substring]) -> StorageOperation? {
+    static func parseOperation(_ words: [Substring]) -> StorageOperation? {
         switch (words.first, words.count) {
         case ("put", 5):
-            guard let key = key(words[1]), let version = Version(words[2]), let expiry = UInt64(words[3]),
-                let value = bytes(words[4])
+            guard let key = parseKey(words[1]), let version = Version(words[2]), let expiry = UInt64(words[3]),
+                let value = parseValue(words[4])
             else { return nil }
             return .put(key.partition, key, Record(key: key, version: version, value: value, expiresAt: expiry))
-        case ("purge", 2): return key(words[1]).map { .purge($0.partition, $0) }
+        case ("purge", 2): return parseKey(words[1]).map { .purge($0.partition, $0) }
         case ("wipe", 2): return UInt16(words[1]).map { .wipe(PartitionID($0)) }
         case ("metadata", 4):
-            guard let scope = scope(words[1]), let value = bytes(words[3]) else { return nil }
+            guard let scope = parseScope(words[1]), let value = parseValue(words[3]) else { return nil }
             return .metadata(scope, String(words[2]), value)
         default: return nil
         }
     }
 
-    static func step(_ words: [Substring]) -> ScriptStep? {
+    static func parseStep(_ words: [Substring]) -> ScriptStep? {
         switch (words.first, words.count) {
         case ("apply", 1): return .apply([])
-        case ("read", 2): return key(words[1]).map(ScriptStep.read)
-        case ("version", 2): return key(words[1]).map(ScriptStep.version)
-        case ("metadata", 3): return scope(words[1]).map { .metadata($0, String(words[2])) }
+        case ("read", 2): return parseKey(words[1]).map(ScriptStep.read)
+        case ("version", 2): return parseKey(words[1]).map(ScriptStep.version)
+        case ("metadata", 3): return parseScope(words[1]).map { .metadata($0, String(words[2])) }
         case ("statistics", 1): return .statistics
         case ("reopen", 1): return .reopen
-        case ("scan", _): return request(words)
+        case ("scan", _): return parseScan(words)
         default: return nil
         }
     }
 
-    private static func request(_ words: [Substring]) -> ScriptStep? {
+    private static func parseScan(_ words: [Substring]) -> ScriptStep? {
         guard words.count >= 2, let partition = UInt16(words[1]) else { return nil }
         var request = ScanRequest(partition: PartitionID(partition), limit: 1, values: false)
-        var rest = words.dropFirst(2)
-        while let word = rest.popFirst() {
+        var remaining = words.dropFirst(2)
+        while let word = remaining.popFirst() {
             if word == "values" {
                 request.values = true
                 continue
             }
-            guard let argument = rest.popFirst() else { return nil }
+            guard let argument = remaining.popFirst() else { return nil }
             switch word {
             case "after":
-                guard let after = key(argument) else { return nil }
+                guard let after = parseKey(argument) else { return nil }
                 request.after = after
             case "prefix":
-                guard case .some(.some(let prefix)) = bytes(argument) else { return nil }
+                guard case .some(.some(let prefix)) = parseValue(argument) else { return nil }
                 request.prefix = prefix
             case "limit":
                 guard let limit = Int(argument), limit > 0 else { return nil }
@@ -178,10 +179,11 @@ extension OperationScript: CustomStringConvertible {
         for line in text.split(separator: "\n") {
             let words = line.split(separator: " ")
             if words.isEmpty || line.hasPrefix("#") { continue }
-            if line.hasPrefix(" "), case .apply(let batch)? = steps.last, let operation = OperationText.operation(words)
+            if line.hasPrefix(" "), case .apply(let batch)? = steps.last,
+                let operation = OperationText.parseOperation(words)
             {
                 steps[steps.count - 1] = .apply(batch + [operation])
-            } else if !line.hasPrefix(" "), let step = OperationText.step(words) {
+            } else if !line.hasPrefix(" "), let step = OperationText.parseStep(words) {
                 steps.append(step)
             } else {
                 throw ConformanceFailure("cannot parse this line of the script: \(line)")

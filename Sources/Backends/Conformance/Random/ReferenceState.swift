@@ -11,9 +11,9 @@ struct ReferenceState: Equatable {
         case .put(_, let key, let record): records[key] = record
         case .purge(_, let key): records[key] = nil
         case .metadata(let scope, let name, let value):
-            var named = metadata[scope] ?? [:]
-            named[name] = value
-            metadata[scope] = named.isEmpty ? nil : named
+            var valuesByName = metadata[scope] ?? [:]
+            valuesByName[name] = value
+            metadata[scope] = valuesByName.isEmpty ? nil : valuesByName
         case .wipe(let partition):
             records = records.filter { $0.key.partition != partition }
             metadata[.partition(partition)] = nil
@@ -25,20 +25,22 @@ struct ReferenceState: Equatable {
     }
 
     /// Describes the first difference; `nil` if there is none.
-    func difference(from wanted: ReferenceState) -> String? {
-        for key in Set(records.keys).union(wanted.records.keys).sorted() where records[key] != wanted.records[key] {
-            let found = ReferenceState.text(records[key])
+    func difference(from expectedState: ReferenceState) -> String? {
+        for key in Set(records.keys).union(expectedState.records.keys).sorted()
+        where records[key] != expectedState.records[key] {
+            let found = ReferenceState.describe(records[key])
             return
-                "key \(OperationText.quoted(key)) has \(found) instead of \(ReferenceState.text(wanted.records[key]))"
+                "key \(OperationText.quoted(key)) has \(found) instead of \(ReferenceState.describe(expectedState.records[key]))"
         }
         for scope in [MetadataScope.node]
             + (0..<ConformanceSuite.partitions).map({ .partition(PartitionID(UInt16($0))) })
         {
-            let (mine, other) = (metadata[scope] ?? [:], wanted.metadata[scope] ?? [:])
-            for name in Set(mine.keys).union(other.keys).sorted() where mine[name] != other[name] {
-                let found = mine[name].map { "\($0.count) bytes" } ?? "nothing"
-                let expected = other[name].map { "\($0.count) bytes" } ?? "nothing"
-                return "metadata \(name) of \(OperationText.scope(scope)) has \(found) instead of \(expected)"
+            let (foundValues, expectedValues) = (metadata[scope] ?? [:], expectedState.metadata[scope] ?? [:])
+            for name in Set(foundValues.keys).union(expectedValues.keys).sorted()
+            where foundValues[name] != expectedValues[name] {
+                let found = foundValues[name].map { "\($0.count) bytes" } ?? "nothing"
+                let expected = expectedValues[name].map { "\($0.count) bytes" } ?? "nothing"
+                return "metadata \(name) of \(OperationText.formatScope(scope)) has \(found) instead of \(expected)"
             }
         }
         return nil
@@ -51,13 +53,13 @@ struct ReferenceState: Equatable {
         let scopes = states.reduce(into: Set(metadata.keys)) { $0.formUnion($1.metadata.keys) }
         return keys.allSatisfy { key in states.contains { $0.records[key] == records[key] } }
             && scopes.allSatisfy { scope in
-                Workload.names.allSatisfy { name in
+                Workload.metadataNames.allSatisfy { name in
                     states.contains { $0.metadata[scope]?[name] == metadata[scope]?[name] }
                 }
             }
     }
 
-    static func text(_ record: Record?) -> String {
+    static func describe(_ record: Record?) -> String {
         guard let record else { return "no record" }
         guard let value = record.value else { return "tombstone \(record.version)" }
         return "version \(record.version) with \(value.count) bytes"
@@ -93,9 +95,9 @@ struct ReferenceState: Equatable {
             let record = try backend.read(key.partition, key)
             guard record == records[key] else {
                 throw ConformanceFailure(
-                    "\(OperationText.quoted(key)): a read returns \(ReferenceState.text(record)), but a scan "
+                    "\(OperationText.quoted(key)): a read returns \(ReferenceState.describe(record)), but a scan "
                         + "returns "
-                        + ReferenceState.text(records[key]))
+                        + ReferenceState.describe(records[key]))
             }
             let version = try backend.version(key.partition, key)
             guard version == record?.version else {

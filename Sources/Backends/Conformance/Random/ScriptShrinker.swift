@@ -7,11 +7,11 @@ struct ScriptShrinker {
     private var runsLeft: Int
 
     /// - Parameters:
-    ///   - runs: the maximum number of calls of `fails`.
+    ///   - maximumRuns: the maximum number of calls of `fails`.
     ///   - fails: runs a script, and returns whether it fails in any way.
-    init(runs: Int = 3_000, fails: @escaping (OperationScript) -> Bool) {
+    init(maximumRuns: Int = 3_000, fails: @escaping (OperationScript) -> Bool) {
         self.fails = fails
-        runsLeft = runs
+        runsLeft = maximumRuns
     }
 
     /// Returns a failing script that is at most as long as `script`. `script` must fail.
@@ -19,11 +19,11 @@ struct ScriptShrinker {
         var best = script
         while runsLeft > 0 {
             let before = best
-            best.steps = reduce(best.steps) { OperationScript($0) }
+            best.steps = removeChunks(best.steps) { OperationScript($0) }
             for index in best.steps.indices.reversed() {
                 guard case .apply(let batch) = best.steps[index] else { continue }
                 let steps = best.steps
-                let shorter = reduce(batch) { batch in
+                let shorter = removeChunks(batch) { batch in
                     var steps = steps
                     steps[index] = .apply(batch)
                     return OperationScript(steps)
@@ -45,25 +45,25 @@ struct ScriptShrinker {
 
     /// Removes chunks of elements, of decreasing size, as long as the script made from the remaining elements still
     /// fails.
-    private mutating func reduce<Element>(
+    private mutating func removeChunks<Element>(
         _ elements: [Element], _ script: ([Element]) -> OperationScript
     ) -> [Element] {
         var best = elements
-        var size = max(1, best.count / 2)
+        var chunkSize = max(1, best.count / 2)
         while true {
             var start = 0
             var hasShrunk = false
             while start < best.count {
-                let shorter = Array(best[..<start] + best[min(best.count, start + size)...])
+                let shorter = Array(best[..<start] + best[min(best.count, start + chunkSize)...])
                 if stillFails(script(shorter)) {
                     best = shorter
                     hasShrunk = true
                 } else {
-                    start += size
+                    start += chunkSize
                 }
             }
-            if size == 1, !hasShrunk { return best }
-            size = max(1, size / 2)
+            if chunkSize == 1, !hasShrunk { return best }
+            chunkSize = max(1, chunkSize / 2)
         }
     }
 
@@ -126,7 +126,7 @@ struct ScriptShrinker {
         switch script.steps[index] {
         case .apply(let batch):
             for number in batch.indices {
-                for simple in ScriptShrinker.simpler(batch[number]) {
+                for simple in ScriptShrinker.simplerForms(batch[number]) {
                     guard case .apply(var changed) = script.steps[index] else { return }
                     changed[number] = simple
                     var candidate = script
@@ -139,7 +139,7 @@ struct ScriptShrinker {
             }
         case .scan(let request):
             var simple = request
-            for change in ScriptShrinker.simplerRequests {
+            for change in ScriptShrinker.requestSimplifications {
                 var changed = simple
                 change(&changed)
                 guard changed != simple else { continue }
@@ -154,23 +154,23 @@ struct ScriptShrinker {
         }
     }
 
-    private static let simplerRequests: [@Sendable (inout ScanRequest) -> Void] = [
+    private static let requestSimplifications: [@Sendable (inout ScanRequest) -> Void] = [
         { $0.after = nil }, { $0.prefix = [] }, { $0.limit = 100 }, { $0.values = true },
     ]
 
     /// Simpler forms of an operation, the simplest first.
-    private static func simpler(_ operation: StorageOperation) -> [StorageOperation] {
+    private static func simplerForms(_ operation: StorageOperation) -> [StorageOperation] {
         switch operation {
         case .put(let partition, let key, let record):
-            let plain = Version(ballot: Ballot(counter: 1, node: NodeID(1)), sequence: 1)
+            let simplestVersion = Version(ballot: Ballot(counter: 1, node: NodeID(1)), sequence: 1)
             let value = record.value
             let lengths = [1, value.map { $0.count / 2 } ?? 0]
             let shorter = lengths.filter { $0 < value?.count ?? 0 }.map { [UInt8](repeating: 0x41, count: $0) }
             var candidates: [Record] = []
-            for short in shorter.map(Optional.some) + [value] {
-                for version in [plain, record.version] {
+            for candidateValue in shorter.map(Optional.some) + [value] {
+                for version in [simplestVersion, record.version] {
                     for expiry in [0, record.expiresAt] {
-                        let next = Record(key: key, version: version, value: short, expiresAt: expiry)
+                        let next = Record(key: key, version: version, value: candidateValue, expiresAt: expiry)
                         if next == record { return candidates.map { .put(partition, key, $0) } }
                         if !candidates.contains(next) { candidates.append(next) }
                     }

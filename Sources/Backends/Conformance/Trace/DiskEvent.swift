@@ -1,27 +1,28 @@
 /// Identifies a file or directory of the traced process. Objects are numbered in order of appearance, and 0 is the
 /// store's directory.
-typealias DiskObject = Int
+typealias DiskObjectID = Int
 
 /// One event of a trace: a change that the traced process made to the files in its directory, a sync, or a mark.
-enum DiskChange {
-    case write(DiskObject, offset: Int, bytes: [UInt8])
-    case resize(DiskObject, length: Int)
+enum DiskEvent {
+    case write(DiskObjectID, offset: Int, bytes: [UInt8])
+    case resize(DiskObjectID, length: Int)
     /// Zeroes `count` bytes at `offset`. The file grows only if `extends` is set.
-    case zero(DiskObject, offset: Int, count: Int, extends: Bool)
+    case zero(DiskObjectID, offset: Int, count: Int, extends: Bool)
     /// Sets an extended attribute, or removes it if `bytes` is `nil`.
-    case attribute(DiskObject, name: String, bytes: [UInt8]?)
-    case create(in: DiskObject, name: String, DiskObject, isDirectory: Bool)
-    case link(in: DiskObject, name: String, DiskObject)
-    case rename(from: DiskObject, name: String, to: DiskObject, newName: String)
+    case attribute(DiskObjectID, name: String, bytes: [UInt8]?)
+    case create(in: DiskObjectID, name: String, DiskObjectID, isDirectory: Bool)
+    case link(in: DiskObjectID, name: String, DiskObjectID)
+    case rename(from: DiskObjectID, name: String, to: DiskObjectID, newName: String)
     /// Swaps the names of two files or directories.
-    case exchange(in: DiskObject, name: String, with: DiskObject, otherName: String)
-    case remove(in: DiskObject, name: String)
+    case exchange(in: DiskObjectID, name: String, with: DiskObjectID, otherName: String)
+    case remove(in: DiskObjectID, name: String)
     /// A sync. Among the events before the index `covers`, it makes those durable that its barrier covers.
     case sync(DiskBarrier, covers: Int)
-    case mark(Mark)
+    /// A progress report that the traced process wrote.
+    case mark(ProgressMark)
 
     /// The file whose content, length or attributes the change affects.
-    var file: DiskObject? {
+    var file: DiskObjectID? {
         switch self {
         case .write(let file, _, _), .resize(let file, _), .zero(let file, _, _, _), .attribute(let file, _, _): file
         default: nil
@@ -29,7 +30,7 @@ enum DiskChange {
     }
 
     /// The directories whose entries the change affects.
-    var directories: [DiskObject] {
+    var directories: [DiskObjectID] {
         switch self {
         case .create(let directory, _, _, _), .link(let directory, _, _), .remove(let directory, _): [directory]
         case .rename(let from, _, let to, _), .exchange(let from, _, let to, _): from == to ? [from] : [from, to]
@@ -41,15 +42,15 @@ enum DiskChange {
 /// The scope of a sync: the data that the call makes durable before it returns.
 enum DiskBarrier {
     /// A file's content and length, and its extended attributes if `attributes` is set.
-    case file(DiskObject, attributes: Bool)
+    case file(DiskObjectID, attributes: Bool)
     /// The entries of a directory.
-    case directory(DiskObject)
+    case directory(DiskObjectID)
     case everything
     /// One synchronous write, as with `O_DSYNC`, identified by the index of its event.
     case event(Int)
 
     /// Whether the barrier makes this change durable. Syncing a file does not cover its directory entries.
-    func covers(_ change: DiskChange, at index: Int) -> Bool {
+    func covers(_ change: DiskEvent, at index: Int) -> Bool {
         switch self {
         case .everything: true
         case .event(let event): event == index
@@ -62,16 +63,16 @@ enum DiskBarrier {
 
 /// All changes of a traced process, in the order in which the calls returned.
 struct DiskTrace {
-    var events: [DiskChange] = []
+    var events: [DiskEvent] = []
     /// The latest path of each object, relative to the store's directory.
-    var paths: [DiskObject: String] = [0: "."]
+    var paths: [DiskObjectID: String] = [0: "."]
     /// The reasons that the trace is incomplete, such as a memory-mapped file or an unsupported call. Empty if it is
     /// complete.
     var gaps: [String] = []
 
     /// A short description of the event at `index`.
     func describe(_ index: Int) -> String {
-        func path(_ object: DiskObject) -> String { paths[object] ?? "file \(object)" }
+        func path(_ object: DiskObjectID) -> String { paths[object] ?? "file \(object)" }
         return switch events[index] {
         case .write(let file, let offset, let bytes): "write \(bytes.count) bytes at \(offset) of \(path(file))"
         case .resize(let file, let length): "set length \(length) of \(path(file))"

@@ -6,20 +6,20 @@ extension DiskRecorder {
 
     /// Records the effects of a call.
     /// - Returns: the new events.
-    func record(_ call: SystemCall, result: Int64) -> ArraySlice<DiskChange> {
-        let before = trace.events.count
+    func record(_ call: SystemCall, result: Int64) -> ArraySlice<DiskEvent> {
+        let firstNewIndex = trace.events.count
         if result >= 0 { recordSuccess(call, result) }
-        return trace.events[before...]
+        return trace.events[firstNewIndex...]
     }
 
     private func recordSuccess(_ call: SystemCall, _ result: Int64) {
         switch call.kind {
         case .write, .pwrite, .writev, .pwritev, .pwritev2: recordWrite(call, Int(result))
         case .open, .openat, .openat2, .creat: recordOpen(call, Int32(truncatingIfNeeded: result))
-        case .truncate, .ftruncate, .fallocate: recordLength(call)
+        case .truncate, .ftruncate, .fallocate: recordLengthChange(call)
         case .fsync, .fdatasync, .syncfs, .sync: recordSync(call)
-        case .rename, .renameat, .renameat2, .link, .linkat: recordName(call)
-        case .unlink, .unlinkat, .rmdir, .mkdir, .mkdirat, .symlink, .symlinkat: recordEntry(call)
+        case .rename, .renameat, .renameat2, .link, .linkat: recordRenameOrLink(call)
+        case .unlink, .unlinkat, .rmdir, .mkdir, .mkdirat, .symlink, .symlinkat: recordEntryChange(call)
         case .setxattr, .fsetxattr, .removexattr, .fremovexattr: recordAttribute(call)
         default: recordOther(call)
         }
@@ -32,14 +32,14 @@ extension DiskRecorder {
         let isMark = call.kind == .write && call.descriptor(0) == WorkerProcess.markDescriptor
         if isMark {
             let text = String(decoding: tracee.bytes(at: call.arguments[1], count: count), as: UTF8.self)
-            if let mark = Mark(text.prefix { $0 != "\n" }) { append(.mark(mark)) }
+            if let mark = ProgressMark(text.prefix { $0 != "\n" }) { append(.mark(mark)) }
             return
         }
         guard let file = object(call, 0), count > 0 else { return }
-        let hasVector = call.kind != .write && call.kind != .pwrite
+        let isVectored = call.kind != .write && call.kind != .pwrite
         let bytes =
-            hasVector
-            ? tracee.gather(call.arguments[1], call.integer(2), limit: count)
+            isVectored
+            ? tracee.readVectors(call.arguments[1], call.integer(2), limit: count)
             : tracee.bytes(at: call.arguments[1], count: count)
         guard bytes.count == count, let status = tracee.status(of: call.descriptor(0)) else {
             return recordGap("a write to \(trace.paths[file] ?? "?") could not be read")
@@ -68,7 +68,7 @@ extension DiskRecorder {
         return stat(Tracee(thread: call.thread).path(of: call.descriptor(0)), &status) == 0 ? Int(status.st_size) : 0
     }
 
-    private func recordLength(_ call: SystemCall) {
+    private func recordLengthChange(_ call: SystemCall) {
         if call.kind == .truncate {
             guard let file = existingObject(call, path: 0) else { return }
             return append(.resize(file, length: call.integer(1)))
@@ -107,7 +107,7 @@ extension DiskRecorder {
 
     /// Classifies a call as a sync. Returns `true` for a synchronous write, `false` for a sync call such as `fsync`,
     /// and `nil` if the call syncs nothing in the store's directory.
-    func isSync(_ call: SystemCall) -> Bool? {
+    func classifySync(_ call: SystemCall) -> Bool? {
         switch call.kind {
         case .sync: return false
         case .fsync, .fdatasync, .syncfs: return object(call, 0) == nil ? nil : false
@@ -123,7 +123,7 @@ extension DiskRecorder {
     // MARK: Directory entries
 
     private func recordOpen(_ call: SystemCall, _ descriptor: Int32) {
-        let hasDirectory = call.kind == .openat || call.kind == .openat2
+        let hasDirectoryArgument = call.kind == .openat || call.kind == .openat2
         let flags: Int32 =
             switch call.kind {
             case .creat: O_CREAT | O_TRUNC | O_WRONLY
@@ -133,32 +133,36 @@ extension DiskRecorder {
                 Int32(truncatingIfNeeded: Tracee(thread: call.thread).number(at: call.arguments[2]))
             }
         guard flags & (O_CREAT | O_TRUNC | Int32(KV_O_TMPFILE)) != 0,
-            let directoryEntry = directoryEntry(call, path: hasDirectory ? 1 : 0, from: hasDirectory ? 0 : nil)
+            let directoryEntry = directoryEntry(
+                call, path: hasDirectoryArgument ? 1 : 0, from: hasDirectoryArgument ? 0 : nil)
         else { return }
         if flags & Int32(KV_O_TMPFILE) != 0 { return recordGap("unnamed files cannot be traced") }
         let path = Tracee(thread: call.thread).path(of: descriptor)
         guard hasEntry(directoryEntry.directory, directoryEntry.name) else {
             if flags & O_CREAT != 0 {
-                appendNew(directoryEntry.directory, directoryEntry.name, isDirectory: false, at: path)
+                appendCreation(directoryEntry.directory, directoryEntry.name, isDirectory: false, at: path)
             }
             return
         }
         if flags & O_TRUNC != 0,
-            let file = existingObject(call, path: hasDirectory ? 1 : 0, from: hasDirectory ? 0 : nil)
+            let file = existingObject(call, path: hasDirectoryArgument ? 1 : 0, from: hasDirectoryArgument ? 0 : nil)
         {
             append(.resize(file, length: 0))
         }
     }
 
-    private func recordName(_ call: SystemCall) {
-        let hasDirectories = call.kind != .rename && call.kind != .link
-        let from = directoryEntry(call, path: hasDirectories ? 1 : 0, from: hasDirectories ? 0 : nil)
-        let to = directoryEntry(call, path: hasDirectories ? 3 : 1, from: hasDirectories ? 2 : nil)
+    private func recordRenameOrLink(_ call: SystemCall) {
+        let hasDirectoryArguments = call.kind != .rename && call.kind != .link
+        let from = directoryEntry(call, path: hasDirectoryArguments ? 1 : 0, from: hasDirectoryArguments ? 0 : nil)
+        let to = directoryEntry(call, path: hasDirectoryArguments ? 3 : 1, from: hasDirectoryArguments ? 2 : nil)
         if from == nil, to == nil { return }
         guard let from, let to else { return recordGap("a file was moved into or out of the data directory") }
         if call.kind == .renameat2, call.integer(4) & Int(KV_RENAME_EXCHANGE) != 0 { return appendExchange(from, to) }
         if call.kind == .link || call.kind == .linkat {
-            guard let object = existingObject(call, path: hasDirectories ? 1 : 0, from: hasDirectories ? 0 : nil) else {
+            guard
+                let object = existingObject(
+                    call, path: hasDirectoryArguments ? 1 : 0, from: hasDirectoryArguments ? 0 : nil)
+            else {
                 return recordGap("a link to an unknown file cannot be traced")
             }
             return appendLink(to, to: object)
@@ -166,22 +170,26 @@ extension DiskRecorder {
         appendRename(from, to)
     }
 
-    private func recordEntry(_ call: SystemCall) {
-        let hasDirectory = call.kind == .unlinkat || call.kind == .mkdirat
+    private func recordEntryChange(_ call: SystemCall) {
+        let hasDirectoryArgument = call.kind == .unlinkat || call.kind == .mkdirat
         if call.kind == .symlink || call.kind == .symlinkat {
             let directoryEntry =
                 call.kind == .symlink ? directoryEntry(call, path: 1) : directoryEntry(call, path: 2, from: 1)
             if directoryEntry != nil { recordGap("symbolic links cannot be traced") }
             return
         }
-        guard let directoryEntry = directoryEntry(call, path: hasDirectory ? 1 : 0, from: hasDirectory ? 0 : nil) else {
+        guard
+            let directoryEntry = directoryEntry(
+                call, path: hasDirectoryArgument ? 1 : 0, from: hasDirectoryArgument ? 0 : nil)
+        else {
             return
         }
         guard call.kind == .mkdir || call.kind == .mkdirat else { return appendRemoval(directoryEntry) }
         let tracee = Tracee(thread: call.thread)
         let path = tracee.path(
-            tracee.text(at: call.arguments[hasDirectory ? 1 : 0]), from: hasDirectory ? call.descriptor(0) : AT_FDCWD)
-        appendNew(directoryEntry.directory, directoryEntry.name, isDirectory: true, at: path)
+            tracee.text(at: call.arguments[hasDirectoryArgument ? 1 : 0]),
+            from: hasDirectoryArgument ? call.descriptor(0) : AT_FDCWD)
+        appendCreation(directoryEntry.directory, directoryEntry.name, isDirectory: true, at: path)
     }
 
     // MARK: Other calls
@@ -191,7 +199,7 @@ extension DiskRecorder {
         case .mmap:
             let isShared = call.integer(3) & 0xF == Int(MAP_SHARED) || call.integer(3) & 0xF == 3
             guard isShared, call.integer(2) & Int(PROT_WRITE) != 0, let file = object(call, 4) else { return }
-            appendMap(of: file)
+            recordWritableMapping(of: file)
         case .copyFileRange, .splice:
             if object(call, 2) != nil { recordGap("\(call.kind) cannot be traced") }
         case .sendfile:

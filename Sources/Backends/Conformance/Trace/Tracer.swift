@@ -7,15 +7,15 @@ import Glibc
 final class Tracer {
     private let observer: any TraceObserver
     private var process: pid_t = 0
-    private var held: [pid_t] = []
-    private var calls: [pid_t: (call: SystemCall, intervention: Intervention)] = [:]
+    private var heldThreads: [pid_t] = []
+    private var callsInProgress: [pid_t: (call: SystemCall, intervention: Intervention)] = [:]
 
     init(_ observer: any TraceObserver) { self.observer = observer }
 
     /// Traces the worker from its first instruction after `WorkerProcess.startJob` until it exits.
     /// - Throws: `ConformanceSkip` if the system does not permit tracing.
     func run(_ worker: WorkerProcess) throws -> WorkerExit {
-        process = worker.process
+        process = worker.processID
         let code = kv_trace_seize(process)
         guard code == 0 else {
             worker.kill()
@@ -25,7 +25,7 @@ final class Tracer {
                 ptrace (in a container, add the SYS_PTRACE capability)
                 """)
         }
-        guard kv_trace_interrupt(worker.process) == 0 else {
+        guard kv_trace_interrupt(worker.processID) == 0 else {
             worker.kill()
             throw ConformanceSkip("cannot stop the worker")
         }
@@ -38,14 +38,14 @@ final class Tracer {
                 throw ConformanceFailure("cannot wait for the worker: \(String(cString: strerror(errno)))")
             }
             if status & 0x7F != 0x7F {
-                calls[thread] = nil
-                if thread == worker.process { return WorkerExit(status: status) }
+                callsInProgress[thread] = nil
+                if thread == worker.processID { return WorkerExit(status: status) }
                 continue
             }
             try handleStop(thread, status)
-            if !held.isEmpty, !observer.isHolding {
-                for thread in held { check(kv_trace_resume(thread, 0)) }
-                held = []
+            if !heldThreads.isEmpty, !observer.isHolding {
+                for thread in heldThreads { requireSuccess(kv_trace_resume(thread, 0)) }
+                heldThreads = []
             }
             // Start the worker only after its first stop, so that no call is missed.
             if isBeforeFirstStop {
@@ -55,23 +55,25 @@ final class Tracer {
         }
     }
 
+    /// Handles a ptrace stop (a system call, a group-stop or a signal), and resumes the thread unless it must stay
+    /// stopped.
     private func handleStop(_ thread: pid_t, _ status: Int32) throws {
         let signal = status >> 8 & 0xFF
         let event = status >> 16
-        var delivered: Int32 = 0
+        var signalToDeliver: Int32 = 0
         if signal == SIGTRAP | 0x80 {
-            if try handleCall(thread) == .hold { return held.append(thread) }
+            if try handleCall(thread) == .hold { return heldThreads.append(thread) }
         } else if event == 128, signal != SIGTRAP {
-            return check(kv_trace_listen(thread))
+            return requireSuccess(kv_trace_listen(thread))
         } else if event == 0 {
-            delivered = signal
+            signalToDeliver = signal
         }
-        check(kv_trace_resume(thread, delivered))
+        requireSuccess(kv_trace_resume(thread, signalToDeliver))
     }
 
     /// Traps if a ptrace request failed. Tolerates `ESRCH`: a thread that has been killed can no longer be controlled,
     /// and its exit is reported next.
-    private func check(_ code: Int32) {
+    private func requireSuccess(_ code: Int32) {
         precondition(code == 0 || code == ESRCH, "ptrace: \(String(cString: strerror(code)))")
     }
 
@@ -94,17 +96,17 @@ final class Tracer {
             switch intervention {
             case .none, .failAfterCall, .killAfterCall, .hold: break
             case .kill: kill(process, SIGKILL)
-            case .fail: check(kv_trace_skip(thread))
-            case .shorten(let count): check(kv_trace_set_count(thread, UInt64(count)))
+            case .fail: requireSuccess(kv_trace_skip(thread))
+            case .shorten(let count): requireSuccess(kv_trace_set_count(thread, UInt64(count)))
             }
-            calls[thread] = (call, intervention)
+            callsInProgress[thread] = (call, intervention)
             return intervention
-        } else if stop.operation == 2, let (call, intervention) = calls.removeValue(forKey: thread) {
+        } else if stop.operation == 2, let (call, intervention) = callsInProgress.removeValue(forKey: thread) {
             var result = stop.result
             switch intervention {
             case .fail(let code), .failAfterCall(let code):
                 result = -Int64(code)
-                check(kv_trace_set_result(thread, result))
+                requireSuccess(kv_trace_set_result(thread, result))
             default: break
             }
             observer.didLeave(call, result: result)
@@ -141,8 +143,8 @@ struct Tracee {
     }
 
     /// Concatenates the buffers of an `iovec` array, up to `limit` bytes.
-    func gather(_ vector: UInt64, _ buffers: Int, limit: Int) -> [UInt8] {
-        let entries = bytes(at: vector, count: buffers * 16)
+    func readVectors(_ vector: UInt64, _ bufferCount: Int, limit: Int) -> [UInt8] {
+        let entries = bytes(at: vector, count: bufferCount * 16)
         var result: [UInt8] = []
         for index in 0..<entries.count / 16 where result.count < limit {
             let (base, length) = entries.withUnsafeBytes {

@@ -37,13 +37,13 @@ public struct ConformanceWorker: Sendable {
     public static func runIfAsked(
         _ arguments: [String], _ factories: [BackendFactory], behind prefix: [String] = []
     ) {
-        let start = prefix + [WorkerJob.subcommand]
-        guard arguments.dropFirst().starts(with: start) else { return }
-        guard let job = WorkerJob(Array(arguments.dropFirst(1 + start.count))) else {
+        let jobPrefix = prefix + [WorkerJob.subcommand]
+        guard arguments.dropFirst().starts(with: jobPrefix) else { return }
+        guard let job = WorkerJob(Array(arguments.dropFirst(1 + jobPrefix.count))) else {
             exitWithError("invalid worker arguments")
         }
-        guard let factory = factories.first(where: { $0.type == job.type }) else {
-            exitWithError("this worker has no backend \"\(job.type)\"")
+        guard let factory = factories.first(where: { $0.type == job.backendType }) else {
+            exitWithError("this worker has no backend \"\(job.backendType)\"")
         }
         // The alarm must terminate a hung process even if the thread that spawned it had blocked the signal.
         var unblocked = sigset_t()
@@ -60,13 +60,13 @@ public struct ConformanceWorker: Sendable {
             switch job.kind {
             case .workload: try WorkloadRun(job: job, factory: factory).run()
             case .secondLife: try RestartRun(job: job, factory: factory).run()
-            case .readers: try ReaderRun(job: job, factory: factory).run()
+            case .readers: try ConcurrentReadRun(job: job, factory: factory).run()
             case .faults: try FaultRun(job, factory).run()
             case .inspection: try InspectionRun(job: job, factory: factory).run()
-            case .descriptors: try DescriptorRun(job: job, factory: factory).run()
+            case .descriptors: try DescriptorLimitRun(job: job, factory: factory).run()
             }
         } catch {
-            Mark.failed("\(error)").write()
+            ProgressMark.failed("\(error)").write()
         }
         exit(0)
     }
@@ -80,7 +80,7 @@ public struct ConformanceWorker: Sendable {
 
 /// A progress report that a worker writes, as one line, to `WorkerProcess.markDescriptor`. In a trace, these marks show
 /// which step of the worker each system call belongs to.
-enum Mark: Equatable {
+enum ProgressMark: Equatable {
     /// Written before and after the store is opened.
     case opening, opened
     /// Written before and after the store is closed.
@@ -121,7 +121,7 @@ enum Mark: Equatable {
 
     init?(_ text: some StringProtocol) {
         let words = text.split(separator: " ", maxSplits: 1)
-        let rest = words.count > 1 ? String(words[1]) : ""
+        let argument = words.count > 1 ? String(words[1]) : ""
         switch words.first.map({ String($0) }) {
         case "opening": self = .opening
         case "opened": self = .opened
@@ -131,18 +131,18 @@ enum Mark: Equatable {
         case "read": self = .read
         case "finished": self = .finished
         case "shown":
-            guard let operations = Int(rest) else { return nil }
+            guard let operations = Int(argument) else { return nil }
             self = .recovered(operations)
-        case "failed": self = .failed(rest.split(separator: "\u{2}").joined(separator: "\n"))
-        case "note": self = .note(rest)
+        case "failed": self = .failed(argument.split(separator: "\u{2}").joined(separator: "\n"))
+        case "note": self = .note(argument)
         case "begin":
-            guard let batch = Int(rest) else { return nil }
+            guard let batch = Int(argument) else { return nil }
             self = .begin(batch)
         case "acknowledged":
-            guard let batch = Int(rest) else { return nil }
+            guard let batch = Int(argument) else { return nil }
             self = .acknowledged(batch)
         case "refused":
-            let parts = rest.split(separator: " ")
+            let parts = argument.split(separator: " ")
             guard parts.count == 2, let batch = Int(parts[0]) else { return nil }
             self = .rejected(batch, code: String(parts[1]))
         default: return nil

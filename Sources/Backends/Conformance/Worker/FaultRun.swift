@@ -27,7 +27,7 @@ struct FaultRun {
         var backend = try open()
         var state = ReferenceState()
         for (number, batch) in workload.batches.enumerated() {
-            if workload.reopens.contains(number) {
+            if workload.reopenPoints.contains(number) {
                 try close(backend)
                 backend = try open()
             }
@@ -51,9 +51,9 @@ struct FaultRun {
         }
         try close(backend)
         backend = try open()
-        try expect(backend, [state], "after all batches and reopening")
+        try expectContent(backend, [state], "after all batches and reopening")
         try close(backend)
-        Mark.finished.write()
+        ProgressMark.finished.write()
     }
 
     /// Applies one batch, and writes marks before and after.
@@ -61,14 +61,14 @@ struct FaultRun {
     private func apply(
         _ number: Int, _ batch: [StorageOperation], _ backend: any StorageBackend
     ) throws -> StorageError? {
-        Mark.begin(number).write()
+        ProgressMark.begin(number).write()
         do {
             try backend.apply(batch)
-            Mark.acknowledged(number).write()
+            ProgressMark.acknowledged(number).write()
             return nil
         } catch {
-            Mark.rejected(number, code: error.code.rawValue).write()
-            Mark.note("batch \(number): \(error)").write()
+            ProgressMark.rejected(number, code: error.code.rawValue).write()
+            ProgressMark.note("batch \(number): \(error)").write()
             return error
         }
     }
@@ -77,25 +77,25 @@ struct FaultRun {
     /// `states`. A poisoned store is reopened first.
     /// - Returns: the backend to continue with, which is a new instance if the store was reopened.
     private func checkAfterRejection(
-        _ backend: any StorageBackend, _ code: StorageError.Code, _ states: [ReferenceState], _ what: String
+        _ backend: any StorageBackend, _ code: StorageError.Code, _ states: [ReferenceState], _ context: String
     ) throws -> any StorageBackend {
         let allowed = backend.capabilities.atomicBatches ? [states[0], states[states.count - 1]] : states
-        if try isPoisoned(backend, what) {
+        if try isPoisoned(backend, context) {
             try close(backend)
             let backend = try open()
-            try expect(backend, allowed, "\(what) was rejected, and the poisoned store was reopened:")
+            try expectContent(backend, allowed, "\(context) was rejected, and the poisoned store was reopened:")
             return backend
         }
         guard code != .poisoned else {
             throw ConformanceFailure(
-                "\(what) was rejected as poisoned, but the store then accepted calls without reopening")
+                "\(context) was rejected as poisoned, but the store then accepted calls without reopening")
         }
-        try expect(backend, allowed, "\(what) was rejected:")
+        try expectContent(backend, allowed, "\(context) was rejected:")
         return backend
     }
 
     /// Whether the backend is poisoned. Throws if it rejects only some calls as poisoned.
-    private func isPoisoned(_ backend: any StorageBackend, _ what: String) throws -> Bool {
+    private func isPoisoned(_ backend: any StorageBackend, _ context: String) throws -> Bool {
         let key = keys[0]
         let calls: [(String, () throws(StorageError) -> Void)] = [
             ("read", { () throws(StorageError) in _ = try backend.read(key.partition, key) }),
@@ -106,7 +106,7 @@ struct FaultRun {
                     _ = try backend.scan(ScanRequest(partition: key.partition, limit: 10))
                 }
             ),
-            ("metadata", { () throws(StorageError) in _ = try backend.metadata(.node, Workload.names[0]) }),
+            ("metadata", { () throws(StorageError) in _ = try backend.metadata(.node, Workload.metadataNames[0]) }),
             ("statistics", { () throws(StorageError) in _ = try backend.statistics() }),
             ("apply", { () throws(StorageError) in try backend.apply([.purge(key.partition, key)]) }),
         ]
@@ -124,11 +124,11 @@ struct FaultRun {
         } catch {
             if error.code == .poisoned { poisoned.append("apply") }
         }
-        let open = calls.map(\.0).filter { !poisoned.contains($0) }
-        guard open.isEmpty else {
+        let unpoisoned = calls.map(\.0).filter { !poisoned.contains($0) }
+        guard unpoisoned.isEmpty else {
             throw ConformanceFailure(
-                "\(what): the store is poisoned for \(poisoned.joined(separator: ", ")) but not for "
-                    + open.joined(separator: ", "))
+                "\(context): the store is poisoned for \(poisoned.joined(separator: ", ")) but not for "
+                    + unpoisoned.joined(separator: ", "))
         }
         return true
     }
@@ -141,8 +141,8 @@ struct FaultRun {
             do {
                 return try job.open(factory)
             } catch {
-                Mark.rejected(-1, code: error.code.rawValue).write()
-                Mark.note("open: \(error)").write()
+                ProgressMark.rejected(-1, code: error.code.rawValue).write()
+                ProgressMark.note("open: \(error)").write()
                 if attempt == 3 { throw ConformanceFailure("the store can no longer be opened: \(error)") }
             }
         }
@@ -150,33 +150,33 @@ struct FaultRun {
     }
 
     private func close(_ backend: any StorageBackend) throws {
-        Mark.closing.write()
+        ProgressMark.closing.write()
         do {
             try backend.close()
         } catch {
-            Mark.note("close: \(error)").write()
+            ProgressMark.note("close: \(error)").write()
         }
-        Mark.closed.write()
+        ProgressMark.closed.write()
     }
 
     /// Reads while faults may be injected. Errors are acceptable, but wrong results are not. After an error, reads
     /// again without faults.
-    private func read(_ backend: any StorageBackend, expecting states: [ReferenceState], _ what: String) throws {
-        Mark.reading.write()
+    private func read(_ backend: any StorageBackend, expecting states: [ReferenceState], _ context: String) throws {
+        ProgressMark.reading.write()
         do {
-            try expect(backend, states, what)
+            try expectContent(backend, states, context)
         } catch let error as StorageError {
-            Mark.note("\(what): \(error)").write()
-            Mark.read.write()
-            return try expect(backend, states, "\(what), read again")
+            ProgressMark.note("\(context): \(error)").write()
+            ProgressMark.read.write()
+            return try expectContent(backend, states, "\(context), read again")
         }
-        Mark.read.write()
+        ProgressMark.read.write()
     }
 
-    private func expect(_ backend: any StorageBackend, _ states: [ReferenceState], _ what: String) throws {
-        let found = try ReferenceState(reading: backend, keys: keys, names: Workload.names)
+    private func expectContent(_ backend: any StorageBackend, _ states: [ReferenceState], _ context: String) throws {
+        let found = try ReferenceState(reading: backend, keys: keys, names: Workload.metadataNames)
         if states.contains(found) { return }
         let difference = states.last.flatMap { found.difference(from: $0) } ?? "a different state"
-        throw ConformanceFailure("\(what) \(difference)\(states.count > 1 ? " (and is not an allowed state)" : "")")
+        throw ConformanceFailure("\(context) \(difference)\(states.count > 1 ? " (and is not an allowed state)" : "")")
     }
 }

@@ -8,7 +8,7 @@ struct InspectionRun {
 
     /// Throws if the backend returns a wrong record, or lacks a record although newer records are present.
     func run() throws {
-        defer { Mark.finished.write() }
+        defer { ProgressMark.finished.write() }
         let workload = Workload(seed: job.seed, isLong: job.isLong)
         let backend: any StorageBackend
         do {
@@ -17,27 +17,27 @@ struct InspectionRun {
             guard !error.message.isEmpty else {
                 throw ConformanceFailure("the store failed to open without an error message")
             }
-            return Mark.note("rejected: \(error.code.rawValue)").write()
+            return ProgressMark.note("rejected: \(error.code.rawValue)").write()
         }
         var found: [Key: Record?] = [:]
-        var corrupt = 0
+        var errorCount = 0
         for key in workload.keys {
             do {
                 found[key] = .some(try backend.read(key.partition, key))
             } catch {
-                corrupt += 1
+                errorCount += 1
             }
         }
-        try compareScans(backend, found, &corrupt)
-        try compare(found, workload)
+        try checkScans(backend, found, &errorCount)
+        try checkAgainstHistory(found, workload)
         try backend.close()
-        Mark.note(corrupt == 0 ? "intact" : "\(corrupt) errors").write()
+        ProgressMark.note(errorCount == 0 ? "intact" : "\(errorCount) errors").write()
     }
 
     /// Checks that the readable records match a single point in the workload's history. That point is the end of the
     /// workload, or an earlier point if the backend's log lost its tail.
-    private func compare(_ found: [Key: Record?], _ workload: Workload) throws {
-        var closest = ""
+    private func checkAgainstHistory(_ found: [Key: Record?], _ workload: Workload) throws {
+        var differenceFromEnd = ""
         var state = ReferenceState()
         var history = [state]
         for operation in workload.batches.joined() {
@@ -46,17 +46,20 @@ struct InspectionRun {
         }
         for pastState in history.reversed() {
             guard let key = found.first(where: { $0.value != pastState.records[$0.key] })?.key else { return }
-            if closest.isEmpty {
-                closest =
-                    "\(OperationText.quoted(key)) has \(ReferenceState.text(found[key] ?? nil)) instead of "
-                    + ReferenceState.text(pastState.records[key])
+            if differenceFromEnd.isEmpty {
+                differenceFromEnd =
+                    "\(OperationText.quoted(key)) has \(ReferenceState.describe(found[key] ?? nil)) instead of "
+                    + ReferenceState.describe(pastState.records[key])
             }
         }
-        throw ConformanceFailure("these records match no state in the store's history; last difference: \(closest)")
+        throw ConformanceFailure(
+            "these records match no state in the store's history; last difference: \(differenceFromEnd)")
     }
 
-    private func compareScans(
-        _ backend: any StorageBackend, _ found: [Key: Record?], _ corrupt: inout Int
+    /// Checks that scans return only intact records that agree with the point reads in `found`. Errors and unreadable
+    /// records are acceptable, and are only counted.
+    private func checkScans(
+        _ backend: any StorageBackend, _ found: [Key: Record?], _ errorCount: inout Int
     ) throws {
         for number in 0..<ConformanceSuite.partitions {
             var request = ScanRequest(partition: PartitionID(UInt16(number)), limit: 50)
@@ -65,12 +68,12 @@ struct InspectionRun {
                 do {
                     page = try backend.scan(request)
                 } catch {
-                    corrupt += 1
+                    errorCount += 1
                     break
                 }
                 for entry in page.entries {
                     guard let record = entry.record else {
-                        corrupt += 1
+                        errorCount += 1
                         continue
                     }
                     guard record.isIntact(for: entry.key), found[entry.key].map({ $0 == record }) ?? true else {

@@ -10,16 +10,16 @@ struct RestartRun {
     func run() throws {
         let workload = Workload(seed: job.seed, isLong: job.isLong)
         let backend = try job.open(factory)
-        let found = try ReferenceState(reading: backend, keys: workload.keys, names: Workload.names)
+        let found = try ReferenceState(reading: backend, keys: workload.keys, names: Workload.metadataNames)
         let operations = workload.batches.reduce(0) { $0 + $1.count }
         guard let recovered = (0...operations).first(where: { workload.state(afterOperations: $0) == found }) else {
             throw ConformanceFailure("after a kill, the store reopened with content that it never had")
         }
-        Mark.recovered(recovered).write()
-        Mark.begin(workload.batches.count).write()
+        ProgressMark.recovered(recovered).write()
+        ProgressMark.begin(workload.batches.count).write()
         try backend.apply(workload.restartBatch)
-        Mark.acknowledged(workload.batches.count).write()
-        Mark.finished.write()
+        ProgressMark.acknowledged(workload.batches.count).write()
+        ProgressMark.finished.write()
         // Exit without running deinitializers, because they would change the state on disk.
         _exit(0)
     }

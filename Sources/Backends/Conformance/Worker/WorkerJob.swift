@@ -25,15 +25,16 @@ struct WorkerJob {
     /// The first argument, which identifies a worker's command line.
     static let subcommand = "kv-conformance-worker"
     var kind: Kind
-    var type: String
+    var backendType: String
     var directory: String
     var seed: UInt64
+    /// Whether the workload includes many additional random batches.
     var isLong = false
     var options: [String: OptionValue] = [:]
 
     var arguments: [String] {
-        [WorkerJob.subcommand, kind.rawValue, type, directory, String(seed), isLong ? "long" : "short"]
-            + options.sorted { $0.key < $1.key }.map { "\($0.key)=\(WorkerJob.text($0.value))" }
+        [WorkerJob.subcommand, kind.rawValue, backendType, directory, String(seed), isLong ? "long" : "short"]
+            + options.sorted { $0.key < $1.key }.map { "\($0.key)=\(WorkerJob.encode($0.value))" }
     }
 
     /// Parses a job from the command line.
@@ -42,19 +43,21 @@ struct WorkerJob {
         guard arguments.count >= 5, let kind = Kind(rawValue: arguments[0]), let seed = UInt64(arguments[3]) else {
             return nil
         }
-        self.init(kind: kind, type: arguments[1], directory: arguments[2], seed: seed, isLong: arguments[4] == "long")
+        self.init(
+            kind: kind, backendType: arguments[1], directory: arguments[2], seed: seed, isLong: arguments[4] == "long")
         for argument in arguments[5...] {
             let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            guard parts.count == 2, let value = WorkerJob.value(parts[1]) else { return nil }
+            guard parts.count == 2, let value = WorkerJob.decode(parts[1]) else { return nil }
             options[String(parts[0])] = value
         }
     }
 
     init(
-        kind: Kind, type: String, directory: String, seed: UInt64, isLong: Bool, options: [String: OptionValue] = [:]
+        kind: Kind, backendType: String, directory: String, seed: UInt64, isLong: Bool,
+        options: [String: OptionValue] = [:]
     ) {
         self.kind = kind
-        self.type = type
+        self.backendType = backendType
         self.directory = directory
         self.seed = seed
         self.isLong = isLong
@@ -63,14 +66,15 @@ struct WorkerJob {
 
     /// Runs in the worker: opens the backend in `directory`, and writes a mark before and after.
     func open(_ factory: BackendFactory) throws(StorageError) -> any StorageBackend {
-        Mark.opening.write()
+        ProgressMark.opening.write()
         let backend = try factory.open(
             BackendContext(path: directory, partitions: ConformanceSuite.partitions, options: options))
-        Mark.opened.write()
+        ProgressMark.opened.write()
         return backend
     }
 
-    private static func text(_ value: OptionValue) -> String {
+    /// Encodes an option's value as a letter for its type, followed by the value as text.
+    private static func encode(_ value: OptionValue) -> String {
         switch value {
         case .string(let text): "s\(text)"
         case .integer(let number): "i\(number)"
@@ -79,13 +83,13 @@ struct WorkerJob {
         }
     }
 
-    private static func value(_ text: Substring) -> OptionValue? {
-        let rest = text.dropFirst()
+    private static func decode(_ text: Substring) -> OptionValue? {
+        let payload = text.dropFirst()
         return switch text.first {
-        case "s": .string(String(rest))
-        case "i": Int64(rest).map(OptionValue.integer)
-        case "n": Double(rest).map(OptionValue.number)
-        case "b": Bool(String(rest)).map(OptionValue.boolean)
+        case "s": .string(String(payload))
+        case "i": Int64(payload).map(OptionValue.integer)
+        case "n": Double(payload).map(OptionValue.number)
+        case "b": Bool(String(payload)).map(OptionValue.boolean)
         default: nil
         }
     }
@@ -94,6 +98,7 @@ struct WorkerJob {
 extension ConformanceSuite {
     /// Creates a worker job for the backend under test.
     func job(_ kind: WorkerJob.Kind, in directory: String, isLong: Bool = false) -> WorkerJob {
-        WorkerJob(kind: kind, type: factory.type, directory: directory, seed: seed, isLong: isLong, options: options)
+        WorkerJob(
+            kind: kind, backendType: factory.type, directory: directory, seed: seed, isLong: isLong, options: options)
     }
 }

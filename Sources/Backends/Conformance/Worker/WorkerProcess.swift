@@ -27,7 +27,7 @@ final class WorkerProcess {
     /// process closes during that time.
     fileprivate static let spawnLock = Mutex<Void>(())
 
-    let process: pid_t
+    let processID: pid_t
     private let startSocket: Int32
     private let marksPath: String
     private let errorsPath: String
@@ -37,15 +37,15 @@ final class WorkerProcess {
     init(_ worker: ConformanceWorker, _ job: WorkerJob, scratch: String) throws {
         marksPath = scratch + ".marks"
         errorsPath = scratch + ".errors"
-        var ends: [Int32] = [-1, -1]
-        guard socketpair(AF_UNIX, WorkerProcess.streamSocketType, 0, &ends) == 0 else {
+        var sockets: [Int32] = [-1, -1]
+        guard socketpair(AF_UNIX, WorkerProcess.streamSocketType, 0, &sockets) == 0 else {
             throw ConformanceFailure("cannot create a socket pair: \(String(cString: strerror(errno)))")
         }
-        for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
+        for socket in sockets { _ = fcntl(socket, F_SETFD, FD_CLOEXEC) }
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
-        posix_spawn_file_actions_adddup2(&actions, ends[0], 0)
+        posix_spawn_file_actions_adddup2(&actions, sockets[0], 0)
         posix_spawn_file_actions_addopen(&actions, 1, "/dev/null", O_WRONLY, 0)
         posix_spawn_file_actions_addopen(&actions, 2, errorsPath, O_WRONLY | O_CREAT | O_TRUNC, 0o600)
         posix_spawn_file_actions_addopen(
@@ -57,18 +57,18 @@ final class WorkerProcess {
         var hasStarted = true
         let code = WorkerProcess.spawnLock.withLock { _ in
             let code = posix_spawn(&pid, worker.executable, &actions, nil, &pointers, environ)
-            close(ends[0])
-            if code == 0 { hasStarted = WorkerProcess.awaitStartup(ends[1], seconds: worker.startTimeoutSeconds) }
+            close(sockets[0])
+            if code == 0 { hasStarted = WorkerProcess.awaitStartup(sockets[1], seconds: worker.startTimeoutSeconds) }
             if !hasStarted { WorkerProcess.kill(pid) }
             return code
         }
         guard code == 0 else {
-            close(ends[1])
+            close(sockets[1])
             throw ConformanceFailure(
                 "cannot start the worker \(worker.executable): \(String(cString: strerror(code)))")
         }
         guard hasStarted else {
-            close(ends[1])
+            close(sockets[1])
             throw ConformanceFailure(
                 """
                 the worker \(worker.executable) exited immediately or did not start within \
@@ -76,8 +76,8 @@ final class WorkerProcess {
                 the command-line arguments
                 """)
         }
-        process = pid
-        startSocket = ends[1]
+        processID = pid
+        startSocket = sockets[1]
     }
 
     /// Waits for the byte that the worker sends when it has started. The return of `posix_spawn` is not enough, because
@@ -85,15 +85,17 @@ final class WorkerProcess {
     /// - Returns: whether the byte arrived before the timeout and before the worker exited.
     private static func awaitStartup(_ startSocket: Int32, seconds: Int32) -> Bool {
         let deadline = ContinuousClock.now + .seconds(Int64(seconds))
-        var wanted = pollfd(fd: startSocket, events: Int16(POLLIN), revents: 0)
-        var found: Int32
+        var pollRequest = pollfd(fd: startSocket, events: Int16(POLLIN), revents: 0)
+        var readyCount: Int32
         repeat {
-            let left = (deadline - ContinuousClock.now).components
-            found = poll(&wanted, 1, max(0, Int32(left.seconds * 1000 + left.attoseconds / 1_000_000_000_000_000)))
-        } while found < 0 && errno == EINTR
+            let remaining = (deadline - ContinuousClock.now).components
+            readyCount = poll(
+                &pollRequest, 1, max(0, Int32(remaining.seconds * 1000 + remaining.attoseconds / 1_000_000_000_000_000))
+            )
+        } while readyCount < 0 && errno == EINTR
         var byte: UInt8 = 0
         var count = 0
-        if found > 0 { repeat { count = read(startSocket, &byte, 1) } while count < 0 && errno == EINTR }
+        if readyCount > 0 { repeat { count = read(startSocket, &byte, 1) } while count < 0 && errno == EINTR }
         return count == 1
     }
 
@@ -112,9 +114,9 @@ final class WorkerProcess {
         _ = send(startSocket, &byte, 1, Int32(MSG_NOSIGNAL))
     }
 
-    func kill() { WorkerProcess.kill(process) }
+    func kill() { WorkerProcess.kill(processID) }
 
-    func wait() -> WorkerExit { WorkerProcess.wait(process) }
+    func wait() -> WorkerExit { WorkerProcess.wait(processID) }
 
     private static func kill(_ process: pid_t) {
         _ = Glibc.kill(process, SIGKILL)
@@ -135,7 +137,7 @@ final class WorkerProcess {
 
     /// The last lines of the worker's standard error, such as the message of a trap, formatted as a suffix for a
     /// failure message. Empty if the worker printed nothing.
-    var errorOutput: String {
+    var errorOutputSuffix: String {
         let text = String(decoding: FileTree.content(errorsPath).suffix(600), as: UTF8.self)
         return text.isEmpty ? "" : "; its output: \(text.split(separator: "\n").suffix(4).joined(separator: " / "))"
     }

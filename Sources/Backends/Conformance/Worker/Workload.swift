@@ -6,11 +6,11 @@ struct Workload {
     /// The batches, in order.
     private(set) var batches: [[StorageOperation]] = []
     /// The indexes of the batches before which the store is closed and reopened.
-    private(set) var reopens: Set<Int> = []
+    private(set) var reopenPoints: Set<Int> = []
     /// All keys that the batches use.
     var keys: [Key] { Array(Set(batches.joined().compactMap { $0.key })).sorted() }
     /// All metadata names that the batches use, in any scope.
-    static let names = ["alpha", "beta", "gamma"]
+    static let metadataNames = ["alpha", "beta", "gamma"]
 
     private var random: SplitMix64
     private var sequence: UInt64 = 0
@@ -20,10 +20,10 @@ struct Workload {
     init(seed: UInt64, isLong: Bool) {
         random = SplitMix64(seed: seed)
         addFixedBatches()
-        reopens.insert(batches.count)
+        reopenPoints.insert(batches.count)
         for number in 0..<(isLong ? 24 : 3) {
             batches.append((0..<2 + random.below(10)).map { _ in randomOperation() })
-            if number % 8 == 5 { reopens.insert(batches.count) }
+            if number % 8 == 5 { reopenPoints.insert(batches.count) }
         }
         batches.append([put("last", 3)])
     }
@@ -60,7 +60,7 @@ struct Workload {
         return [
             .put(keys[0].partition, keys[0], Record(key: keys[0], version: version, value: [9, 8, 7])),
             .put(keys[3].partition, keys[3], Record(key: keys[3], version: version, value: nil)),
-            .metadata(.node, Workload.names[1], [8]),
+            .metadata(.node, Workload.metadataNames[1], [8]),
         ]
     }
 
@@ -84,31 +84,38 @@ struct Workload {
             put("a", nil),
         ])
         // Replaces tombstones with older records, to check that the backend does not compare versions.
-        batches.append([putOld("a", 33), put("d", 11), put("c", nil), purge("many-3"), purge("a"), putOld("a", 44)])
         batches.append([
-            putOld("c", 15), put("e", 16), .metadata(.node, "beta", [UInt8](repeating: 3, count: 5_000)),
+            putWithOldVersion("a", 33), put("d", 11), put("c", nil), purge("many-3"), purge("a"),
+            putWithOldVersion("a", 44),
+        ])
+        batches.append([
+            putWithOldVersion("c", 15), put("e", 16), .metadata(.node, "beta", [UInt8](repeating: 3, count: 5_000)),
             put("big", 3),
         ])
     }
 
     private func makeKey(_ text: String) -> Key { Key(unchecked: Array(text.utf8)) }
 
+    /// Returns a put of `length` pseudorandom bytes, or of a tombstone if `length` is `nil`. With `old`, the record's
+    /// version is lower than that of every put without `old`.
     private mutating func put(_ text: String, _ length: Int?, old: Bool = false) -> StorageOperation {
         sequence += 1
         let key = makeKey(text)
         let version = Version(ballot: Ballot(counter: old ? 0 : sequence, node: NodeID(2)), sequence: sequence)
-        let value = length.map { bytes($0) }
+        let value = length.map { randomBytes($0) }
         return .put(
             key.partition, key,
             Record(key: key, version: version, value: value, expiresAt: sequence % 5 == 0 ? sequence : 0))
     }
 
-    private mutating func putOld(_ text: String, _ length: Int) -> StorageOperation { put(text, length, old: true) }
+    private mutating func putWithOldVersion(_ text: String, _ length: Int) -> StorageOperation {
+        put(text, length, old: true)
+    }
 
     private func purge(_ text: String) -> StorageOperation { .purge(makeKey(text).partition, makeKey(text)) }
 
     /// Pseudorandom bytes, so that values differ between records and between positions.
-    private func bytes(_ length: Int) -> [UInt8] {
+    private func randomBytes(_ length: Int) -> [UInt8] {
         var source = SplitMix64(seed: sequence &* 7919)
         var value: [UInt8] = []
         value.reserveCapacity(length + 8)
@@ -118,8 +125,8 @@ struct Workload {
     }
 
     private mutating func randomOperation() -> StorageOperation {
-        let names = ["a", "c", "d", "big", "{t}4", "{t}5", "f", "many-7"]
-        let name = names[random.below(names.count)]
+        let keyNames = ["a", "c", "d", "big", "{t}4", "{t}5", "f", "many-7"]
+        let name = keyNames[random.below(keyNames.count)]
         switch random.below(20) {
         case 0..<10: return put(name, random.below(5) == 0 ? random.below(20_000) : random.below(200))
         case 10..<13: return put(name, nil)
@@ -127,7 +134,8 @@ struct Workload {
         case 16..<19:
             let scope: MetadataScope = random.below(2) == 0 ? .node : .partition(makeKey(name).partition)
             let length = random.below(3) == 0 ? nil : random.below(100)
-            return .metadata(scope, Workload.names[random.below(3)], length.map { [UInt8](repeating: 5, count: $0) })
+            return .metadata(
+                scope, Workload.metadataNames[random.below(3)], length.map { [UInt8](repeating: 5, count: $0) })
         default: return .wipe(makeKey(name).partition)
         }
     }

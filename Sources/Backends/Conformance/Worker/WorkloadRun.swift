@@ -10,21 +10,21 @@ struct WorkloadRun {
         let workload = Workload(seed: job.seed, isLong: job.isLong)
         var backend = try job.open(factory)
         for (number, batch) in workload.batches.enumerated() {
-            if workload.reopens.contains(number) {
+            if workload.reopenPoints.contains(number) {
                 try close(backend)
                 backend = try job.open(factory)
             }
-            Mark.begin(number).write()
+            ProgressMark.begin(number).write()
             try backend.apply(batch)
-            Mark.acknowledged(number).write()
+            ProgressMark.acknowledged(number).write()
         }
         try close(backend)
-        Mark.finished.write()
+        ProgressMark.finished.write()
     }
 
     private func close(_ backend: any StorageBackend) throws {
-        Mark.closing.write()
+        ProgressMark.closing.write()
         try backend.close()
-        Mark.closed.write()
+        ProgressMark.closed.write()
     }
 }

@@ -6,7 +6,7 @@ struct BarChart {
     struct Bar {
         let label: String
         /// A suffix for the label, which is kept even if the label is truncated.
-        let mark: String
+        let labelSuffix: String
         let value: Double
         /// The value as it is printed after the bar.
         let text: String
@@ -27,7 +27,7 @@ struct BarChart {
     private static let margin = 16
     private static let panelWidth = 430
     private static let labelWidth = 96
-    private static let labelLength = 13
+    private static let maximumLabelLength = 13
     private static let barWidth = 250.0
     private static let rowHeight = 21
     private static let noteHeight = 16
@@ -50,7 +50,7 @@ struct BarChart {
             let y = captionY + index * BarChart.noteHeight
             return "<text class=\"hint\" x=\"\(BarChart.margin)\" y=\"\(y)\">\(HTMLText.escape(line))</text>\n"
         }
-        let drawn = panels.enumerated().map { index, panel in
+        let panelGroups = panels.enumerated().map { index, panel in
             let x = BarChart.margin + index % 2 * BarChart.panelWidth
             let y = BarChart.margin + index / 2 * panelHeight
             return "<g transform=\"translate(\(x),\(y))\">\n\(draw(panel))</g>\n"
@@ -60,20 +60,22 @@ struct BarChart {
             viewBox="0 0 \(width) \(height)" role="img" aria-label="\(HTMLText.escape(caption))">
             <style>\(BarChart.style)</style>
             <rect class="paper" width="\(width)" height="\(height)"/>
-            \(drawn.joined())\(footer.joined())</svg>
+            \(panelGroups.joined())\(footer.joined())</svg>
 
             """
     }
 
     private func draw(_ panel: Panel) -> String {
-        let longest = panel.bars.map(\.value).max() ?? 0
+        let maximumValue = panel.bars.map(\.value).max() ?? 0
         let bars = panel.bars.enumerated().map { row, bar in
             let y = 24 + row * BarChart.rowHeight
-            let length = max(1, longest > 0 ? Int(bar.value / longest * BarChart.barWidth) : 0)
-            let space = BarChart.labelLength - bar.mark.count
-            let label = (bar.label.count > space ? "\(bar.label.prefix(space - 1))…" : bar.label) + bar.mark
+            let length = max(1, maximumValue > 0 ? Int(bar.value / maximumValue * BarChart.barWidth) : 0)
+            let availableLength = BarChart.maximumLabelLength - bar.labelSuffix.count
+            let label =
+                (bar.label.count > availableLength ? "\(bar.label.prefix(availableLength - 1))…" : bar.label)
+                + bar.labelSuffix
             return """
-                <g><title>\(HTMLText.escape("\(bar.label)\(bar.mark): \(bar.text)"))</title>\
+                <g><title>\(HTMLText.escape("\(bar.label)\(bar.labelSuffix): \(bar.text)"))</title>\
                 <text x="\(BarChart.labelWidth - 8)" y="\(y + 12)" text-anchor="end">\(HTMLText.escape(label))</text>\
                 <rect class="\(bar.isHighlighted ? "best" : "rest")" x="\(BarChart.labelWidth)" y="\(y)" \
                 width="\(length)" height="16"/>\

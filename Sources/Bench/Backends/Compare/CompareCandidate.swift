@@ -27,12 +27,12 @@ package struct CompareCandidate: Sendable {
         fields.append(("path", CompareCandidate.json(.string(path))))
         if !options.isEmpty {
             let sorted = options.sorted { $0.key < $1.key }.map { ($0.key, CompareCandidate.json($0.value)) }
-            fields.append(("options", CompareCandidate.object(sorted)))
+            fields.append(("options", CompareCandidate.jsonObject(sorted)))
         }
-        return CompareCandidate.object(fields)
+        return CompareCandidate.jsonObject(fields)
     }
 
-    private static func object(_ fields: [(String, String)]) -> String {
+    private static func jsonObject(_ fields: [(String, String)]) -> String {
         "{ " + fields.map { "\(json(.string($0))): \($1)" }.joined(separator: ", ") + " }"
     }
 

@@ -4,13 +4,13 @@ import KVMeasure
 
 /// The keys and values that every backend of a comparison stores. There is at least one key.
 package struct CompareData: Sendable {
-    package static let defaultKeys = 50_000
-    package static let maximumKeys = 5_000_000
-    package static let maximumSize = 16 << 20
-    package static let maximumSizes = 100
+    package static let defaultKeyCount = 50_000
+    package static let maximumKeyCount = 5_000_000
+    package static let maximumValueBytes = 16 << 20
+    package static let maximumSizeCount = 100
     /// The limit in bytes on the keys and values that are sampled from a snapshot. It also limits generated values,
     /// unless a key count is given.
-    package static let budget = 128 << 20
+    package static let budgetBytes = 128 << 20
 
     let keys: BenchKeys
     let values: BenchValues
@@ -18,13 +18,13 @@ package struct CompareData: Sendable {
     /// Generates incompressible values, with an equal number of keys for each size.
     /// - Throws: `.invalid` for arguments outside the limits above.
     package init(sizes: [Int], keys count: Int?) throws(StorageError) {
-        guard 1...Self.maximumSizes ~= sizes.count, sizes.allSatisfy({ 0...Self.maximumSize ~= $0 }) else {
-            throw StorageError(.invalid, "--sizes takes 1 to \(Self.maximumSizes) sizes of 0 to 16MiB each")
+        guard 1...Self.maximumSizeCount ~= sizes.count, sizes.allSatisfy({ 0...Self.maximumValueBytes ~= $0 }) else {
+            throw StorageError(.invalid, "--sizes takes 1 to \(Self.maximumSizeCount) sizes of 0 to 16MiB each")
         }
-        let fitting = Self.budget * sizes.count / max(1, sizes.reduce(0, +))
-        let count = count ?? min(Self.defaultKeys, max(sizes.count, fitting))
-        guard sizes.count...Self.maximumKeys ~= count else {
-            throw StorageError(.invalid, "--keys must be \(sizes.count) to \(Self.maximumKeys)")
+        let keysWithinBudget = Self.budgetBytes * sizes.count / max(1, sizes.reduce(0, +))
+        let count = count ?? min(Self.defaultKeyCount, max(sizes.count, keysWithinBudget))
+        guard sizes.count...Self.maximumKeyCount ~= count else {
+            throw StorageError(.invalid, "--keys must be \(sizes.count) to \(Self.maximumKeyCount)")
         }
         self.init(keys: BenchKeys(count: count), values: .random(sizes: sizes))
     }
@@ -37,14 +37,14 @@ package struct CompareData: Sendable {
     package var count: Int { keys.keys.count }
 
     /// The total length of all keys and values.
-    package var bytes: Int { (0..<count).reduce(0) { $0 + length($1) } }
+    package var totalBytes: Int { (0..<count).reduce(0) { $0 + length($1) } }
 
     /// The length of a key and its value.
     func length(_ index: Int) -> Int { keys.keys[index].bytes.count + values.length(index) }
 
     /// Returns the key at `index` and its initial value.
     package func entry(_ index: Int) -> (key: Key, value: [UInt8]) {
-        (keys.keys[index], values.value(index, number: UInt64(index + 1)))
+        (keys.keys[index], values.value(index, sequence: UInt64(index + 1)))
     }
 
     /// Writes the data to a file for the worker processes that run the comparison's steps. They would otherwise have to
@@ -79,14 +79,14 @@ package struct CompareData: Sendable {
                 offset += length
                 return UnsafeRawBufferPointer(rebasing: file[offset - length..<offset])
             }
-            func number() throws -> Int { Int(try take(4).loadUnaligned(as: UInt32.self)) }
+            func readInteger() throws -> Int { Int(try take(4).loadUnaligned(as: UInt32.self)) }
             var sizes: [Int] = []
-            for _ in 0..<(try number()) { sizes.append(try number()) }
+            for _ in 0..<(try readInteger()) { sizes.append(try readInteger()) }
             var keys: [Key] = []
             var values: [[UInt8]] = []
             repeat {
-                keys.append(Key(unchecked: Array(try take(number()))))
-                if sizes.isEmpty { values.append(Array(try take(number()))) }
+                keys.append(Key(unchecked: Array(try take(readInteger()))))
+                if sizes.isEmpty { values.append(Array(try take(readInteger()))) }
             } while offset < file.count
             return CompareData(
                 keys: BenchKeys(sorted: keys), values: sizes.isEmpty ? .sampled(values) : .random(sizes: sizes))

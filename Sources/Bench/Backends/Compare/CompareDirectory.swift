@@ -17,7 +17,7 @@ package struct CompareDirectory: Sendable {
     }
 
     /// Names and values that describe the machine and the file system.
-    package var machine: [(String, String)] { HostInfo.description(of: path) }
+    package var machineDescription: [(String, String)] { HostInfo.description(of: path) }
 
     /// A warning if results from this directory would mislead; `nil` if the directory is on a disk.
     package var warning: String? {
@@ -37,14 +37,14 @@ package struct CompareDirectory: Sendable {
         guard statvfs(path, &status) == 0 else {
             throw StorageError(.io, "cannot read the free space", cause: String(cString: strerror(errno)), path: path)
         }
-        let hasFiles = candidates.contains { $0.type == "file" }
+        let hasFileBackend = candidates.contains { $0.type == "file" }
         let batches = CompareBatches(data)
-        let records = Double(data.bytes + 64 * data.count)
+        let recordBytes = Double(data.totalBytes + 64 * data.count)
         // Allow for half-empty B-tree pages or LSM levels, and for overwritten records that a backend has not yet
         // reclaimed.
-        let overwritten = Double(plan.rounds * batches.perRound * batches.size) / Double(data.count)
-        let perStore = records * (2.5 + min(1, overwritten)) + Double(8 << 20)
-        let needed = Double(candidates.count) * perStore + (hasFiles ? Double(data.count) * 4096 : 0)
+        let overwritesPerKey = Double(plan.rounds * batches.batchesPerRound * batches.batchSize) / Double(data.count)
+        let perStore = recordBytes * (2.5 + min(1, overwritesPerKey)) + Double(8 << 20)
+        let needed = Double(candidates.count) * perStore + (hasFileBackend ? Double(data.count) * 4096 : 0)
         let free = Double(FreeBytes.of(blocks: status.f_blocks, available: status.f_bavail, blockSize: status.f_frsize))
         let advice = "use fewer --keys or --backends, or another --path"
         guard needed <= free else {
@@ -54,7 +54,7 @@ package struct CompareDirectory: Sendable {
                     + "free; \(advice)", path: path)
         }
         // File systems without a fixed number of inodes report a total of 0.
-        guard !hasFiles || status.f_files == 0 || status.f_favail >= data.count + 1000 else {
+        guard !hasFileBackend || status.f_files == 0 || status.f_favail >= data.count + 1000 else {
             throw StorageError(
                 .full, "the file backend needs an inode per key, but only \(status.f_favail) are free; \(advice)",
                 path: path)
@@ -62,13 +62,13 @@ package struct CompareDirectory: Sendable {
     }
 
     /// Runs `body` with a new subdirectory of mode 0700, and removes the subdirectory afterwards, even after an error.
-    /// - Parameter onLeftover: receives the error if the subdirectory cannot be removed.
+    /// - Parameter onCleanupFailure: receives the error if the subdirectory cannot be removed.
     package func withWorkspace<Value>(
-        onLeftover: (StorageError) -> Void, _ body: (String) async throws -> Value
+        onCleanupFailure: (StorageError) -> Void, _ body: (String) async throws -> Value
     ) async throws -> Value {
         let directory = try BenchDirectory(in: path, name: "compare")
         defer {
-            do throws(StorageError) { try directory.remove() } catch { onLeftover(error) }
+            do throws(StorageError) { try directory.remove() } catch { onCleanupFailure(error) }
         }
         return try await body(directory.path)
     }

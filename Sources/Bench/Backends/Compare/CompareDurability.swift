@@ -3,9 +3,11 @@
 package enum CompareDurability: Codable, Hashable, Sendable {
     /// The backend ships with kvstore, and kvstore's tests cover it.
     case builtIn
+    /// The backend passed the durability check.
     case passed
     /// The backend declares that it keeps no data on disk.
     case notDurable
+    /// The backend failed the durability check. The associated value is the check's message.
     case failed(String)
     /// The check could not run. The associated value is the reason.
     case notChecked(String)

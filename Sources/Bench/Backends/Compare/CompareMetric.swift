@@ -15,7 +15,7 @@ package enum CompareMetric: String, CaseIterable, Codable, Sendable {
     case mixed = "mixed_per_second"
 
     /// The metrics that get a column in the table and a panel in the chart.
-    static let shown = allCases.filter { $0 != .mixed }
+    static let displayed = allCases.filter { $0 != .mixed }
 
     var isHigherBetter: Bool { [.reads, .writes, .mixed].contains(self) }
 

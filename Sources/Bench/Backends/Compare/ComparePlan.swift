@@ -23,38 +23,38 @@ package struct ComparePlan: Codable, Sendable {
 
 /// The writes of a comparison. They depend only on the data, so every backend receives the same batches.
 struct CompareBatches {
-    private let count: Int
-    private let bytes: Int
+    private let keyCount: Int
+    private let totalBytes: Int
     /// The number of overwrites in one batch of a round: 64, or fewer to stay within about 1 MiB.
-    let size: Int
+    let batchSize: Int
     /// The number of batches in one round. It is 100, but fewer if the store is small or the batches would exceed about
     /// 64 MiB.
-    let perRound: Int
+    let batchesPerRound: Int
 
     init(_ data: CompareData) {
-        count = data.count
-        bytes = data.bytes
-        let mean = bytes / count
-        size = max(1, min(64, count, (1 << 20) / mean))
-        perRound = max(5, min(100, count / size, (64 << 20) / (size * mean)))
+        keyCount = data.count
+        totalBytes = data.totalBytes
+        let meanEntryBytes = totalBytes / keyCount
+        batchSize = max(1, min(64, keyCount, (1 << 20) / meanEntryBytes))
+        batchesPerRound = max(5, min(100, keyCount / batchSize, (64 << 20) / (batchSize * meanEntryBytes)))
     }
 
     /// The batches that load the store, as key indexes. Every key appears in one randomly chosen batch. Each batch is
     /// sorted, because that is how a node flushes its clients' writes.
     var load: [[Int]] {
-        var batches = [[Int]](repeating: [], count: max(1, min(200, count / 256), bytes / (8 << 20)))
+        var batches = [[Int]](repeating: [], count: max(1, min(200, keyCount / 256), totalBytes / (8 << 20)))
         var random = BenchRandom(seed: 1)
-        for index in 0..<count { batches[random.below(batches.count)].append(index) }
+        for index in 0..<keyCount { batches[random.below(batches.count)].append(index) }
         return batches.filter { !$0.isEmpty }
     }
 
     /// The batches that delete nine of every ten keys, spread over the whole store.
     var deletes: [[Int]] { load.map { $0.filter { $0 % 10 != 0 } }.filter { !$0.isEmpty } }
 
-    static func deletedKeys(of count: Int) -> Int { count - (count + 9) / 10 }
+    static func deletedKeyCount(of count: Int) -> Int { count - (count + 9) / 10 }
 
     func overwrites(round: Int, _ workload: inout BenchWorkload) -> [[Int]] {
         workload.random = BenchRandom(seed: UInt64(2 * round + 1001))
-        return (0..<perRound).map { _ in workload.randomIndexes(size) }
+        return (0..<batchesPerRound).map { _ in workload.randomIndexes(batchSize) }
     }
 }

@@ -44,15 +44,16 @@ package enum CompareRanking {
     /// Returns the best backend in the mixed workload. Ties are broken by the speed of the workload's more frequent
     /// operation, then by disk space, then by memory, and finally in favour of the default backend.
     /// - Returns: `nil` if no row is ranked. `tieBreak` is the metric that decided a tie, if any.
-    package static func choice(
+    package static func recommend(
         among rows: [CompareRow], readPercent: Int
     ) -> (row: CompareRow, tieBreak: CompareMetric?)? {
-        var left = best(at: .mixed, among: rows)
-        for metric in [readPercent >= 50 ? CompareMetric.reads : .writes, .bytesPerKey, .memory] where left.count > 1 {
-            left = best(at: metric, among: left)
-            if left.count == 1 { return (left[0], metric) }
+        var remaining = best(at: .mixed, among: rows)
+        for metric in [readPercent >= 50 ? CompareMetric.reads : .writes, .bytesPerKey, .memory]
+        where remaining.count > 1 {
+            remaining = best(at: metric, among: remaining)
+            if remaining.count == 1 { return (remaining[0], metric) }
         }
-        return (left.first { $0.candidate.type == "lmdb" } ?? left.first).map { ($0, nil) }
+        return (remaining.first { $0.candidate.type == "lmdb" } ?? remaining.first).map { ($0, nil) }
     }
 
     /// A warning if a backend's speed varied so much that ties may hide real differences.
@@ -60,16 +61,16 @@ package enum CompareRanking {
         let isNoisy = ranked(rows).contains { row in
             let rates = (row.samples[.mixed] ?? []).sorted()
             // Ignore the slowest fifth of the rounds, because a backend can lose that many rounds and still win.
-            let usual = rates.dropFirst(rates.count / 5)
-            return (usual.last ?? 0) > 2 * (usual.first ?? 0)
+            let typicalRates = rates.dropFirst(rates.count / 5)
+            return (typicalRates.last ?? 0) > 2 * (typicalRates.first ?? 0)
         }
         guard isNoisy else { return nil }
         return "speeds varied by more than a factor of 2 between rounds, so ties may hide real differences; repeat "
             + "the comparison on an idle machine"
     }
 
-    private static func beats(_ one: CompareRow, _ other: CompareRow, at metric: CompareMetric) -> Bool {
-        let (high, low) = metric.isHigherBetter ? (one, other) : (other, one)
+    private static func beats(_ row: CompareRow, _ other: CompareRow, at metric: CompareMetric) -> Bool {
+        let (high, low) = metric.isHigherBetter ? (row, other) : (other, row)
         let rounds = Array(zip(high.samples[metric] ?? [], low.samples[metric] ?? []))
         let (factor, amount) = metric.margin
         let ahead = rounds.count { $0 > $1 }

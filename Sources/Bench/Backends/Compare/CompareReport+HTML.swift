@@ -5,13 +5,13 @@ extension CompareReport {
     /// and the method.
     package var html: String {
         let paragraph = { (text: String) in text.isEmpty ? "" : "<p>\(HTMLText.escape(text))</p>\n" }
-        let head = ["backend"] + CompareMetric.shown.map { "\($0.heading.top) \($0.heading.bottom)" }
+        let head = ["backend"] + CompareMetric.displayed.map { "\($0.heading.top) \($0.heading.bottom)" }
         let code = { (text: String) in "<pre>\(HTMLText.escape(text))</pre>\n" }
         let excluded = exclusions.map { exclusion in
-            let text = HTMLText.escape("\(CompareExclusion.mark) \(exclusion.introduction)")
+            let text = HTMLText.escape("\(CompareExclusion.footnoteMarker) \(exclusion.textBeforeCommand)")
             return "<p class=\"warning\">\(text)</p>\n\(code(exclusion.command))"
         }
-        let configuration = snippet.map { paragraph(CompareReport.pasteHint) + code($0) } ?? ""
+        let configuration = configurationSnippet.map { paragraph(CompareReport.pasteHint) + code($0) } ?? ""
         return HTMLText.page(
             title: "Storage backend comparison", colours: ("", ""),
             style: "body{max-width:62rem}pre{white-space:pre-wrap;overflow-wrap:anywhere}.warning{color:var(--bad)}",
@@ -23,17 +23,17 @@ extension CompareReport {
                 <h2>Results</h2>
                 \(HTMLText.table(head, rows.map { [label($0)] + cells($0) }))\
                 <h2>Method</h2>
-                \(paragraph(workload))\(paragraph(legend))\(paragraph(CompareReport.method))\(HTMLText.facts(machine))
+                \(paragraph(workloadSummary))\(paragraph(legend))\(paragraph(CompareReport.method))\(HTMLText.facts(machine))
                 """)
     }
 
     /// The chart as a standalone image.
     package var svg: String {
-        let panels = CompareMetric.shown.map { metric in
+        let panels = CompareMetric.displayed.map { metric in
             let best = best(at: metric)
             let bars = rows.map { row in
                 BarChart.Bar(
-                    label: row.candidate.name, mark: mark(row), value: row.median(metric) ?? 0,
+                    label: row.candidate.name, labelSuffix: footnoteMarker(row), value: row.median(metric) ?? 0,
                     text: row.median(metric).map(metric.format) ?? "n/a",
                     isHighlighted: best.contains(row.candidate.name))
             }
@@ -41,9 +41,11 @@ extension CompareReport {
                 title: title(metric), hint: metric.isHigherBetter ? "higher is better" : "lower is better", bars: bars)
         }
         let notes = exclusions.flatMap {
-            CompareText.wrapped("\(CompareExclusion.mark) \($0.summary)") + ["To test it, run kv backend verify."]
+            CompareText.wrapped("\(CompareExclusion.footnoteMarker) \($0.summary)") + [
+                "To test it, run kv backend verify."
+            ]
         }
-        return BarChart(caption: "\(workload) Blue is best, or tied for best.", notes: notes, panels: panels).svg
+        return BarChart(caption: "\(workloadSummary) Blue is best, or tied for best.", notes: notes, panels: panels).svg
     }
 
     private func title(_ metric: CompareMetric) -> String {

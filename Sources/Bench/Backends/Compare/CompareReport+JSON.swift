@@ -9,32 +9,33 @@ extension CompareReport {
         func byMetric<Value>(_ value: (CompareMetric) -> Value?) -> [String: Value] {
             CompareMetric.allCases.reduce(into: [:]) { $0[$1.rawValue] = value($1) }
         }
-        let whole = { (value: Double) in Int64(exactly: value.rounded()) ?? 0 }
+        let toInteger = { (value: Double) in Int64(exactly: value.rounded()) ?? 0 }
         let backends = rows.map { row in
             var durability = ["status": row.durability.status]
             durability["reason"] = CompareExclusion(row)?.text
-            return Document.Row(
-                name: row.candidate.name, backend: Document.Backend(row.candidate),
+            return CompareDocument.Row(
+                name: row.candidate.name, backend: CompareDocument.Backend(row.candidate),
                 ranked: row.durability.isKnownDurable, durability: durability,
-                median: byMetric { row.median($0).map(whole) }, rounds: byMetric { row.samples[$0]?.map(whole) })
+                median: byMetric { row.median($0).map(toInteger) }, rounds: byMetric { row.samples[$0]?.map(toInteger) }
+            )
         }
         let workload = [
-            "keys": keys, "bytes": bytes, "deleted_keys": deletedKeys, "read_percent": plan.readPercent,
+            "keys": keyCount, "bytes": totalBytes, "deleted_keys": deletedKeyCount, "read_percent": plan.readPercent,
             "rounds": plan.rounds, "batch_size": batchSize,
         ]
-        let recommended = choice.map {
-            Document.Recommendation(name: $0.name, backend: Document.Backend($0), reason: recommendation)
+        let recommended = recommendedBackend.map {
+            CompareDocument.Recommendation(name: $0.name, backend: CompareDocument.Backend($0), reason: recommendation)
         }
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         return try encoder.encode(
-            Document(
+            CompareDocument(
                 machine: Dictionary(machine) { _, last in last }, workload: workload, backends: backends,
                 best: byMetric(best), recommended: .some(recommended), warnings: warnings + exclusionNotes))
     }
 }
 
-private struct Document: Encodable {
+private struct CompareDocument: Encodable {
     struct Backend: Encodable {
         let type: String
         let library: String?

@@ -4,15 +4,15 @@ extension CompareReport {
     /// The report for a terminal: the table and the conclusions, wrapped to 80 columns. Commands and the configuration
     /// snippet are never wrapped.
     package var text: String {
-        var paragraphs = [CompareText.wrapped(workload), table, CompareText.wrapped(legend)]
+        var paragraphs = [CompareText.wrapped(workloadSummary), table, CompareText.wrapped(legend)]
         for exclusion in exclusions {
-            let lines = CompareText.wrapped("\(CompareExclusion.mark) \(exclusion.introduction)")
+            let lines = CompareText.wrapped("\(CompareExclusion.footnoteMarker) \(exclusion.textBeforeCommand)")
             paragraphs.append(lines + ["  " + exclusion.command])
         }
         paragraphs.append(findings.flatMap(CompareText.wrapped))
         let advice = CompareText.wrapped(recommendation)
-        if let snippet {
-            paragraphs += [advice + CompareText.wrapped(CompareReport.pasteHint), ["  " + snippet]]
+        if let configurationSnippet {
+            paragraphs += [advice + CompareText.wrapped(CompareReport.pasteHint), ["  " + configurationSnippet]]
         } else {
             paragraphs.append(advice)
         }
@@ -20,7 +20,7 @@ extension CompareReport {
     }
 
     private var table: [String] {
-        let headings = CompareMetric.shown.map(\.heading)
+        let headings = CompareMetric.displayed.map(\.heading)
         let cells = [headings.map(\.top), headings.map(\.bottom)] + rows.map(cells)
         let metrics = BenchFormat.aligned(cells.map { [""] + $0 })
         let names = ["", "backend"] + rows.map(label)

@@ -6,12 +6,12 @@ package struct CompareReport: Sendable {
     package let plan: ComparePlan
     package let rows: [CompareRow]
     /// The recommended backend; `nil` if none is known to be durable.
-    package let choice: CompareCandidate?
+    package let recommendedBackend: CompareCandidate?
     let machine: [(String, String)]
     /// The warnings that were passed to `init`, followed by warnings about the results.
     package let warnings: [String]
-    let keys: Int
-    let bytes: Int
+    let keyCount: Int
+    let totalBytes: Int
     let batchSize: Int
     private let dataSummary: String
     private let tieBreak: CompareMetric?
@@ -21,21 +21,21 @@ package struct CompareReport: Sendable {
         plan: ComparePlan, data: CompareData, rows: [CompareRow], machine: [(String, String)], warnings: [String]
     ) {
         guard !rows.isEmpty else { return nil }
-        let chosen = CompareRanking.choice(among: rows, readPercent: plan.readPercent)
+        let chosen = CompareRanking.recommend(among: rows, readPercent: plan.readPercent)
         self.plan = plan
         self.rows = rows
         self.machine = machine
         self.warnings = warnings + [CompareRanking.noiseWarning(rows)].compactMap(\.self)
-        choice = chosen?.row.candidate
+        recommendedBackend = chosen?.row.candidate
         tieBreak = chosen?.tieBreak
-        keys = data.count
-        bytes = data.bytes
+        keyCount = data.count
+        totalBytes = data.totalBytes
         dataSummary = data.summary
-        batchSize = CompareBatches(data).size
+        batchSize = CompareBatches(data).batchSize
     }
 
-    var deletedKeys: Int { CompareBatches.deletedKeys(of: keys) }
-    var deletedPercent: Int { Int((100 * Double(deletedKeys) / Double(keys)).rounded()) }
+    var deletedKeyCount: Int { CompareBatches.deletedKeyCount(of: keyCount) }
+    var deletedPercent: Int { Int((100 * Double(deletedKeyCount) / Double(keyCount)).rounded()) }
 
     var exclusions: [CompareExclusion] { rows.compactMap { CompareExclusion($0) } }
 
@@ -49,14 +49,14 @@ package struct CompareReport: Sendable {
         CompareRanking.best(at: metric, among: rows).map(\.candidate.name)
     }
 
-    var workload: String { "\(dataSummary); medians of \(plan.rounds) rounds." }
+    var workloadSummary: String { "\(dataSummary); medians of \(plan.rounds) rounds." }
 
     /// The legend that explains the columns.
     var legend: String {
         let writes =
             exclusions.isEmpty
             ? "Writes are synced in batches of up to \(batchSize)."
-            : "Writes come in batches of up to \(batchSize); backends with \(CompareExclusion.mark) might not sync them."
+            : "Writes come in batches of up to \(batchSize); backends with \(CompareExclusion.footnoteMarker) might not sync them."
         return """
             Reads use one thread and a warm cache. \(writes) "After deletes" is the disk space with \
             \(deletedPercent)% of the keys deleted. Memory is private memory, without the page cache.
@@ -67,7 +67,7 @@ package struct CompareReport: Sendable {
     package var findings: [String] {
         guard ranked.count > 1 else { return [] }
         var groups: [(names: [String], metrics: [String])] = []
-        for metric in CompareMetric.shown where ranked.contains(where: { $0.samples[metric] != nil }) {
+        for metric in CompareMetric.displayed where ranked.contains(where: { $0.samples[metric] != nil }) {
             let names = best(at: metric)
             if let index = groups.firstIndex(where: { $0.names == names }) {
                 groups[index].metrics.append(metric.phrase)
@@ -75,7 +75,8 @@ package struct CompareReport: Sendable {
                 groups.append((names, [metric.phrase]))
             }
         }
-        let scope = exclusions.isEmpty ? [] : ["Only the backends without \(CompareExclusion.mark) are ranked."]
+        let scope =
+            exclusions.isEmpty ? [] : ["Only the backends without \(CompareExclusion.footnoteMarker) are ranked."]
         let sentences = groups.sorted { $0.names.count < $1.names.count }.map { names, metrics -> String in
             let subject =
                 names.count == 1
@@ -88,34 +89,40 @@ package struct CompareReport: Sendable {
 
     /// A sentence that states which backend to use, and why.
     package var recommendation: String {
-        guard let choice else { return "No backend is recommended, because none of these is known to be durable." }
-        guard rows.count > 1 else { return "Only \(choice.name) was measured." }
-        guard ranked.count > 1 else { return "Use \(choice.name): it is the only one of these known to be durable." }
+        guard let recommendedBackend else {
+            return "No backend is recommended, because none of these is known to be durable."
+        }
+        guard rows.count > 1 else { return "Only \(recommendedBackend.name) was measured." }
+        guard ranked.count > 1 else {
+            return "Use \(recommendedBackend.name): it is the only one of these known to be durable."
+        }
         let fastest = best(at: .mixed)
         let rate = { (name: String) in
             CompareText.count(rows.first { $0.candidate.name == name }?.median(.mixed) ?? 0)
         }
-        let start = "Use \(choice.name): with \(plan.readPercent)% reads, it"
+        let start = "Use \(recommendedBackend.name): with \(plan.readPercent)% reads, it"
         let scope = exclusions.isEmpty ? "" : " of the ranked backends"
         guard fastest.count > 1 else {
-            return "\(start) is the fastest\(scope), at \(rate(choice.name)) operations/s."
+            return "\(start) is the fastest\(scope), at \(rate(recommendedBackend.name)) operations/s."
         }
-        let others = CompareText.list(fastest.filter { $0 != choice.name })
+        let others = CompareText.list(fastest.filter { $0 != recommendedBackend.name })
         let reason =
             tieBreak.map { "and it is better at \($0.phrase)" }
-            ?? (choice.type == "lmdb" ? "and it is the default" : "so the choice matters little")
-        return "\(start) ties with \(others) at about \(rate(choice.name)) operations/s, \(reason)."
+            ?? (recommendedBackend.type == "lmdb" ? "and it is the default" : "so the choice matters little")
+        return "\(start) ties with \(others) at about \(rate(recommendedBackend.name)) operations/s, \(reason)."
     }
 
     static let pasteHint = "Put this in each node's configuration, keeping the node's own path:"
 
-    var snippet: String? { choice.map { "\"backend\": \($0.configuration)" } }
+    var configurationSnippet: String? { recommendedBackend.map { "\"backend\": \($0.configuration)" } }
 
-    func mark(_ row: CompareRow) -> String { row.durability.isKnownDurable ? "" : CompareExclusion.mark }
+    func footnoteMarker(_ row: CompareRow) -> String {
+        row.durability.isKnownDurable ? "" : CompareExclusion.footnoteMarker
+    }
 
-    func label(_ row: CompareRow) -> String { row.candidate.name + mark(row) }
+    func label(_ row: CompareRow) -> String { row.candidate.name + footnoteMarker(row) }
 
     func cells(_ row: CompareRow) -> [String] {
-        CompareMetric.shown.map { metric in row.median(metric).map(metric.format) ?? "n/a" }
+        CompareMetric.displayed.map { metric in row.median(metric).map(metric.format) ?? "n/a" }
     }
 }

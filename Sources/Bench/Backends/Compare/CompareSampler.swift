@@ -19,24 +19,24 @@ package struct CompareSampler {
     private var entries: [Entry] = []
     /// The hash at which the last eviction cut the sample. Keys with this or a higher hash are rejected, because
     /// admitting them into leftover space would favour small values.
-    private var cutoff: UInt64?
+    private var cutoffHash: UInt64?
     /// The length of the keys and values in memory.
     package private(set) var heldBytes = 0
-    package private(set) var seen = 0
+    package private(set) var seenCount = 0
 
-    /// - Throws: `.invalid` unless `keys` is 1 to `CompareData.maximumKeys`.
-    package init(keys: Int, bytes: Int = CompareData.budget) throws(StorageError) {
-        guard 1...CompareData.maximumKeys ~= keys else {
-            throw StorageError(.invalid, "--keys must be 1 to \(CompareData.maximumKeys)")
+    /// - Throws: `.invalid` unless `keys` is 1 to `CompareData.maximumKeyCount`.
+    package init(keys: Int, bytes: Int = CompareData.budgetBytes) throws(StorageError) {
+        guard 1...CompareData.maximumKeyCount ~= keys else {
+            throw StorageError(.invalid, "--keys must be 1 to \(CompareData.maximumKeyCount)")
         }
         maximumKeys = keys
         maximumBytes = bytes
     }
 
     package mutating func add(_ key: Key, _ value: [UInt8]) {
-        seen += 1
+        seenCount += 1
         let entry = Entry(hash: CompareSampler.hash(key), key: key, value: value)
-        if let cutoff, entry.hash >= cutoff { return }
+        if let cutoffHash, entry.hash >= cutoffHash { return }
         entries.append(entry)
         heldBytes += entry.bytes
         if entries.count > maximumKeys + maximumKeys / 4 || heldBytes > maximumBytes + maximumBytes / 4 { evict() }
@@ -46,7 +46,7 @@ package struct CompareSampler {
     package mutating func finish() -> CompareData? {
         evict()
         guard !entries.isEmpty else { return nil }
-        let sorted = entries.map { (partition: $0.key.partition(of: BenchKeys.partitions), entry: $0) }
+        let sorted = entries.map { (partition: $0.key.partition(of: BenchKeys.partitionCount), entry: $0) }
             .sorted { ($0.partition, $0.entry.key) < ($1.partition, $1.entry.key) }
         return CompareData(
             keys: BenchKeys(sorted: sorted.map(\.entry.key)), values: .sampled(sorted.map(\.entry.value)))
@@ -58,7 +58,7 @@ package struct CompareSampler {
         heldBytes = 0
         for entry in entries where entry.key != kept.last?.key {
             guard kept.isEmpty || (kept.count < maximumKeys && heldBytes + entry.bytes <= maximumBytes) else {
-                cutoff = entry.hash
+                cutoffHash = entry.hash
                 break
             }
             kept.append(entry)

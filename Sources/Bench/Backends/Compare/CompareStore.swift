@@ -44,28 +44,30 @@ package struct CompareStore {
             return [:]
         case .load:
             let empty = BenchWorkload(keys: data.keys, values: data.values)
-            let bytes = try change(empty, batches.load, "the load", progress) { $0.puts($1) }
+            let bytes = try applyAndMeasureDisk(empty, batches.load, "the load", progress) { $0.puts($1) }
             return [.bytesPerKey: bytes / Double(data.count)]
         case .round(let number):
-            return try round(number)
+            return try runRound(number)
         case .delete:
             let full = workload(afterRounds: plan.rounds)
-            return [.afterDeletes: try change(full, batches.deletes, "the deletes", progress) { $0.purges($1) }]
+            return [
+                .afterDeletes: try applyAndMeasureDisk(full, batches.deletes, "the deletes", progress) { $0.purges($1) }
+            ]
         }
     }
 
     private func probe() throws(StorageError) {
-        let backend = try open(BackendContext(path: path, partitions: BenchKeys.partitions))
+        let backend = try open(BackendContext(path: path, partitions: BenchKeys.partitionCount))
         let capabilities = backend.capabilities
         try backend.close()
         guard capabilities.durable else {
             throw StorageError(.unsupported, "it does not keep its data on disk, so it cannot be compared")
         }
-        guard data.values.longest <= capabilities.maximumValueLength else {
+        guard data.values.maximumLength <= capabilities.maximumValueLength else {
             throw StorageError(
                 .unsupported,
                 "it stores values of up to \(capabilities.maximumValueLength) bytes, but the largest has "
-                    + "\(data.values.longest)")
+                    + "\(data.values.maximumLength)")
         }
     }
 
@@ -79,7 +81,7 @@ package struct CompareStore {
 
     /// Applies the batches, reopens and verifies the store, and returns its bytes on disk. The store is reopened first
     /// because backends truncate their own logs when they restart.
-    private func change(
+    private func applyAndMeasureDisk(
         _ workload: BenchWorkload, _ batches: [[Int]], _ name: String, _ progress: (Double) -> Void,
         operations: (inout BenchWorkload, [Int]) -> [StorageOperation]
     ) throws(StorageError) -> Double {
@@ -95,17 +97,17 @@ package struct CompareStore {
         return Double(try BenchDirectory(existing: path).allocatedBytes())
     }
 
-    private func round(_ number: Int) throws(StorageError) -> CompareMetrics {
+    private func runRound(_ number: Int) throws(StorageError) -> CompareMetrics {
         var workload = workload(afterRounds: number)
         let overwrites = batches.overwrites(round: number, &workload)
-        let memory = HostInfo.memoryInUse()
+        let memoryBefore = HostInfo.memoryInUse()
         let start = BenchClock.now()
         let store = try BenchStore(contender, at: path, workload: workload)
         // Release this function's reference to the workload. Otherwise the first write would trigger a copy-on-write of
         // the workload's state, and the copy would be measured as the backend's memory.
         workload = BenchWorkload(keys: BenchKeys(sorted: []), values: data.values)
         var metrics = try measure(store, overwrites, round: number, since: start)
-        if let memory, let now = HostInfo.memoryInUse() { metrics[.memory] = Double(max(0, now - memory)) }
+        if let memoryBefore, let now = HostInfo.memoryInUse() { metrics[.memory] = Double(max(0, now - memoryBefore)) }
         try store.verify(after: "round \(number + 1)")
         try store.close()
         return metrics
@@ -114,34 +116,35 @@ package struct CompareStore {
     private func measure(
         _ store: BenchStore, _ overwrites: [[Int]], round: Int, since start: UInt64
     ) throws(StorageError) -> CompareMetrics {
-        func loop(_ phase: Int, seconds: Double) -> ReadLoop {
+        func makeReadLoop(_ phase: Int, seconds: Double) -> ReadLoop {
             let seed = 2 * (3 * round + phase) + 2000
-            return ReadLoop(keys: data.keys, values: data.values, seconds: seconds, operations: .max, seed: seed)
+            return ReadLoop(
+                keys: data.keys, values: data.values, maximumSeconds: seconds, maximumOperations: .max, seed: seed)
         }
-        let reader = try store.target.reader()
-        var warmUp = loop(0, seconds: plan.readSeconds / 3)
+        let reader = try store.target.makeReader()
+        var warmUp = makeReadLoop(0, seconds: plan.readSeconds / 3)
         // The open time includes the first read, because a backend may defer part of its startup until then.
-        try warmUp.reads(reader, count: 1)
-        let opening = BenchClock.now() - start
-        try warmUp.reads(reader)
-        var reads = loop(1, seconds: plan.readSeconds)
-        try reads.reads(reader)
+        try warmUp.runReads(reader, count: 1)
+        let openNanoseconds = BenchClock.now() - start
+        try warmUp.runReads(reader)
+        var reads = makeReadLoop(1, seconds: plan.readSeconds)
+        try reads.runReads(reader)
 
-        var between = loop(2, seconds: 0)
+        var interleavedReads = makeReadLoop(2, seconds: 0)
         var writes = BenchResult()
         let readsPerWrite = plan.readPercent == 100 ? 0 : Double(plan.readPercent) / Double(100 - plan.readPercent)
         for batch in overwrites {
             try store.apply(store.workload.puts(batch), &writes)
-            let due = Int(Double(writes.operations) * readsPerWrite)
-            try between.reads(reader, count: due - between.result.operations)
+            let targetReadCount = Int(Double(writes.operations) * readsPerWrite)
+            try interleavedReads.runReads(reader, count: targetReadCount - interleavedReads.result.operations)
         }
         var mixed = writes
-        mixed.operations += between.result.operations
-        mixed.seconds += between.result.seconds
+        mixed.operations += interleavedReads.result.operations
+        mixed.seconds += interleavedReads.result.seconds
         return [
             .reads: reads.result.rate, .readLatency: Double(reads.result.latency.percentile(0.99)),
             .writes: writes.rate, .writeLatency: Double(writes.latency.percentile(0.99)),
-            .mixed: plan.readPercent == 100 ? reads.result.rate : mixed.rate, .openTime: Double(opening),
+            .mixed: plan.readPercent == 100 ? reads.result.rate : mixed.rate, .openTime: Double(openNanoseconds),
         ]
     }
 }

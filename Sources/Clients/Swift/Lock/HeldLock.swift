@@ -4,7 +4,7 @@ internal import Synchronization
 
 /// A lock acquired by `StoreClient.withLock`.
 public final class HeldLock: Sendable {
-    package enum Release: Sendable {
+    package enum ReleaseResult: Sendable {
         case released
         /// The lock had already been lost: its key no longer had the value `owner`.
         case notOwner
@@ -14,14 +14,14 @@ public final class HeldLock: Sendable {
 
     private struct State {
         var lease: LockClaim.Lease
-        var isEnded = false
+        var isReleasedOrLost = false
         var lastFailure: StoreError?
     }
 
     /// The fractions of the TTL after which the lock is renewed, and after which it is considered lost. Both are
     /// measured from when the last successful renewal was sent.
-    private static let renewAfter = 0.2
-    private static let lostAfter = 0.75
+    private static let renewAfterTTLFraction = 0.2
+    private static let lostAfterTTLFraction = 0.75
 
     /// The fencing token, which is greater than the tokens of all earlier holders. Renewals do not change it.
     public let token: Version
@@ -48,14 +48,14 @@ public final class HeldLock: Sendable {
     public var isHeld: Bool { state.locked { isValid($0) } }
 
     /// When the lock is considered lost, unless it is renewed first.
-    package var deadline: ContinuousClock.Instant { state.locked { end(of: $0.lease) } }
+    package var deadline: ContinuousClock.Instant { state.locked { lossDeadline(of: $0.lease) } }
 
-    package var overdueError: StoreError {
+    package var renewalOverdueError: StoreError {
         let failure = state.locked { $0.lastFailure }
-        return loss("it was not renewed in time" + (failure.map { " (\($0.message))" } ?? ""))
+        return lockLostError("it was not renewed in time" + (failure.map { " (\($0.message))" } ?? ""))
     }
 
-    package var notOwnerError: StoreError { loss("its key expired, or was deleted or overwritten") }
+    package var notOwnerError: StoreError { lockLostError("its key expired, or was deleted or overwritten") }
 
     /// Extracts the label. An owner value consists of a random ID, a space and the label.
     package static func label(ofOwner owner: [UInt8]) -> String {
@@ -63,7 +63,7 @@ public final class HeldLock: Sendable {
     }
 
     package static func validate(name: String, ttl: Duration, label: String?) throws(StoreError) {
-        let key = try Arguments.key(name)
+        let key = try Arguments.validatedKey(name)
         // Unmatched or empty braces would make the keys of the lock's queue hash to a different slot from the lock's
         // key.
         let (open, close) = (UInt8(ascii: "{"), UInt8(ascii: "}"))
@@ -82,16 +82,16 @@ public final class HeldLock: Sendable {
     }
 
     /// Renews the lock until it is lost, and returns the reason. Returns `nil` if the task is cancelled.
-    package func keep(onRenewal: @escaping @Sendable () -> Void = {}) async -> StoreError? {
+    package func renewUntilLost(onRenewal: @escaping @Sendable () -> Void = {}) async -> StoreError? {
         // Start the tasks below only when the first renewal is due. Most locks are released earlier, and stopping the
         // tasks would delay the release.
-        guard await LockClaim.sleepUnlessCancelled(until: renewalTime) else { return nil }
+        guard await LockClaim.sleepUnlessCancelled(until: nextRenewalAt) else { return nil }
         return await withTaskGroup(of: StoreError?.self) { group in
             group.addTask { await self.renew(onRenewal) }
             // The deadline also applies while a request hangs.
             group.addTask {
                 while await LockClaim.sleepUnlessCancelled(until: self.deadline) {
-                    if ContinuousClock.now >= self.deadline { return self.overdueError }
+                    if ContinuousClock.now >= self.deadline { return self.renewalOverdueError }
                 }
                 return nil
             }
@@ -101,19 +101,19 @@ public final class HeldLock: Sendable {
     }
 
     /// Releases the lock. Must run in a task that is not cancelled.
-    package func release() async -> Release {
+    package func release() async -> ReleaseResult {
         let limit = isHeld ? min(claim.ttl, timeout) : .zero
-        state.locked { $0.isEnded = true }
+        state.locked { $0.isReleasedOrLost = true }
         return await claim.release(retryingFor: limit)
     }
 
     private func renew(_ onRenewal: @Sendable () -> Void) async -> StoreError? {
         while true {
             let last = state.locked { $0.lease }
-            guard isHeld else { return overdueError }
+            guard isHeld else { return renewalOverdueError }
             do throws(StoreError) {
                 guard let lease = try await claim.renew(last.version) else {
-                    state.locked { $0.isEnded = true }
+                    state.locked { $0.isReleasedOrLost = true }
                     return notOwnerError
                 }
                 state.locked { if isValid($0) { $0 = State(lease: lease) } }
@@ -121,21 +121,25 @@ public final class HeldLock: Sendable {
             } catch {
                 if !error.isCancelled { state.locked { $0.lastFailure = error } }
             }
-            guard await LockClaim.sleepUnlessCancelled(until: max(renewalTime, .now + LockClaim.retryInterval)) else {
+            guard await LockClaim.sleepUnlessCancelled(until: max(nextRenewalAt, .now + LockClaim.retryInterval)) else {
                 return nil
             }
         }
     }
 
-    private var renewalTime: ContinuousClock.Instant {
-        state.locked { $0.lease.sentAt } + claim.ttl * Self.renewAfter
+    private var nextRenewalAt: ContinuousClock.Instant {
+        state.locked { $0.lease.sentAt } + claim.ttl * Self.renewAfterTTLFraction
     }
 
-    private func end(of lease: LockClaim.Lease) -> ContinuousClock.Instant { lease.sentAt + claim.ttl * Self.lostAfter }
+    private func lossDeadline(of lease: LockClaim.Lease) -> ContinuousClock.Instant {
+        lease.sentAt + claim.ttl * Self.lostAfterTTLFraction
+    }
 
-    private func isValid(_ state: State) -> Bool { !state.isEnded && ContinuousClock.now < end(of: state.lease) }
+    private func isValid(_ state: State) -> Bool {
+        !state.isReleasedOrLost && ContinuousClock.now < lossDeadline(of: state.lease)
+    }
 
-    private func loss(_ cause: String) -> StoreError {
+    private func lockLostError(_ cause: String) -> StoreError {
         StoreError(.lockLost, "lost the lock \(name): \(cause)", code: "lock_lost")
     }
 }

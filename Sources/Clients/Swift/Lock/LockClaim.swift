@@ -16,7 +16,7 @@ struct LockClaim: Sendable {
         let sentAt: ContinuousClock.Instant
     }
 
-    enum Attempt {
+    enum AcquireResult {
         case acquired(Lease)
         /// The lock was not acquired. `holder` is the entry of the lock's key. `queue` is the entry of the queue's tail
         /// key or, once this waiter has joined the queue, the preceding waiter's queue entry.
@@ -48,7 +48,7 @@ struct LockClaim: Sendable {
         owner = Self.randomID() + Array(" \(label ?? Self.processLabel)".utf8)
     }
 
-    func take(skippingQueue: Bool) async throws(StoreError) -> Attempt {
+    func tryAcquire(skippingQueue: Bool) async throws(StoreError) -> AcquireResult {
         var keys = [name]
         if !skippingQueue, let queue = isQueued ? predecessorKey : tailKey { keys.append(queue) }
         while true {
@@ -82,28 +82,30 @@ struct LockClaim: Sendable {
         }
     }
 
-    mutating func join() async throws(StoreError) {
+    mutating func joinQueue() async throws(StoreError) {
         // Use a new ticket, and delete any entry from an earlier attempt. If that attempt's outcome was unknown, other
         // waiters may be queued behind the old entry, so reusing it could form a cycle.
-        let stale = dequeueOperations
+        let deleteOldEntry = dequeueOperations
         let ticket = Self.randomID()
         self.ticket = ticket
         // Read the previous tail and replace it in one unconditional transaction. With compare-and-swap, each arrival
         // would make all other arriving waiters retry.
-        let last: Entry? = try await store.transaction(then: [.get(tailKey)] + entries(ticket) + stale).results[0].entry
+        let previousTail: Entry? = try await store.transaction(
+            then: [.get(tailKey)] + enqueueOperations(ticket) + deleteOldEntry
+        ).results[0].entry
         isQueued = true
-        predecessorKey = last.map { queueEntryKey($0.value) }
+        predecessorKey = previousTail.map { queueEntryKey($0.value) }
     }
 
     func refreshQueueEntry() async throws(StoreError) {
         guard let ticket else { return }
-        let entries = entries(ticket)
-        try await store.transaction(if: [.value(tailKey, ticket)], then: entries, else: [entries[0]])
+        let puts = enqueueOperations(ticket)
+        try await store.transaction(if: [.value(tailKey, ticket)], then: puts, else: [puts[0]])
     }
 
     /// Releases the lock and removes the queue entry. Cancellation aborts this, so a cancellable caller must use a
     /// separate task.
-    func release(retryingFor limit: Duration) async -> HeldLock.Release {
+    func release(retryingFor limit: Duration) async -> HeldLock.ReleaseResult {
         let deadline = ContinuousClock.now + limit
         var mayHaveDeleted = false
         while true {
@@ -126,23 +128,24 @@ struct LockClaim: Sendable {
     }
 
     private func releaseOnce() async throws(StoreError) -> Bool {
-        let rest = dequeueOperations + [.get(tailKey)]
-        let done = try await store.transaction(if: [.value(name, owner)], then: [.delete(name)] + rest, else: rest)
-        if let ticket, done.results.last?.entry?.value == ticket {
+        let queueOperations = dequeueOperations + [.get(tailKey)]
+        let result = try await store.transaction(
+            if: [.value(name, owner)], then: [.delete(name)] + queueOperations, else: queueOperations)
+        if let ticket, result.results.last?.entry?.value == ticket {
             do throws(StoreError) {
                 try await store.transaction(if: [.value(tailKey, ticket)], then: [.delete(tailKey)])
             } catch {
                 // The release is complete. A leftover tail blocks no waiter, and expires.
             }
         }
-        return done.isCommitted
+        return result.isCommitted
     }
 
     private var dequeueOperations: [BatchOperation] { ticket.map { [.delete(queueEntryKey($0))] } ?? [] }
 
     private func queueEntryKey(_ ticket: [UInt8]) -> String { tailKey + "/" + String(decoding: ticket, as: UTF8.self) }
 
-    private func entries(_ ticket: [UInt8]) -> [BatchOperation] {
+    private func enqueueOperations(_ ticket: [UInt8]) -> [BatchOperation] {
         [.put(queueEntryKey(ticket), owner, ttl: queueEntryTTL), .put(tailKey, ticket, ttl: queueEntryTTL)]
     }
 

@@ -8,7 +8,7 @@ struct LockWaiter {
     private let deadline: ContinuousClock.Instant?
     private let timeout: Duration
     private let onQueued: @Sendable () -> Void
-    private var refreshAt = ContinuousClock.now
+    private var nextQueueRefreshAt = ContinuousClock.now
     private var mayHaveWritten = false
 
     /// Creates a waiter.
@@ -24,17 +24,19 @@ struct LockWaiter {
     }
 
     mutating func acquire() async throws(StoreError) -> HeldLock {
-        var progressAt = ContinuousClock.now
+        var lastProgressAt = ContinuousClock.now
         while true {
-            let isLast = deadline.map { ContinuousClock.now >= $0 } ?? false
+            let isLastAttempt = deadline.map { ContinuousClock.now >= $0 } ?? false
             do throws(StoreError) {
-                if let lease = try await step(isLast: isLast) { return HeldLock(claim, lease, timeout: timeout) }
-                progressAt = .now
+                if let lease = try await acquireOrWait(isLastAttempt: isLastAttempt) {
+                    return HeldLock(claim, lease, timeout: timeout)
+                }
+                lastProgressAt = .now
             } catch {
                 if error.mayHaveHappened { mayHaveWritten = true }
                 // A queued waiter keeps waiting through outages. Otherwise retries are limited, so that a wrong server
                 // address is reported.
-                let hasTime = (claim.isQueued && !isLast) || ContinuousClock.now < progressAt + timeout
+                let hasTime = (claim.isQueued && !isLastAttempt) || ContinuousClock.now < lastProgressAt + timeout
                 guard error.isTemporary, hasTime else {
                     // Release whatever was written. If the release fails too, the keys expire, and the first error is
                     // still the one to report.
@@ -46,54 +48,54 @@ struct LockWaiter {
         }
     }
 
-    private mutating func step(isLast: Bool) async throws(StoreError) -> LockClaim.Lease? {
+    private mutating func acquireOrWait(isLastAttempt: Bool) async throws(StoreError) -> LockClaim.Lease? {
         guard !Task.isCancelled else {
-            throw StoreError(.notApplied, "cancelled while waiting for the lock", code: StoreError.cancelled)
+            throw StoreError(.notApplied, "cancelled while waiting for the lock", code: StoreError.cancelledCode)
         }
-        switch try await claim.take(skippingQueue: isLast) {
+        switch try await claim.tryAcquire(skippingQueue: isLastAttempt) {
         case .acquired(let lease):
             mayHaveWritten = true
             guard ContinuousClock.now < lease.sentAt + claim.ttl / 2 else {
                 throw StoreError(.unavailable, "acquiring the lock took more than half of its TTL; use a longer TTL")
             }
             return lease
-        case .busy(let holder, _) where isLast:
+        case .busy(let holder, _) where isLastAttempt:
             let owner = String(decoding: holder?.value.prefix(300) ?? [], as: UTF8.self)
             throw StoreError(
                 .conflict, "the lock \(claim.name) is held by \(owner)", code: "lock_held", version: holder?.version)
         case .busy(let holder, let queue):
-            try await stayQueued(behind: queue)
-            var end = min(refreshAt, deadline ?? refreshAt)
+            try await joinOrRefreshQueue(behind: queue)
+            var wakeAt = min(nextQueueRefreshAt, deadline ?? nextQueueRefreshAt)
             if let expiresAt = (queue ?? holder)?.expiresAt {
                 // Wake up at the expiry time, because expiry events can be late after a failover. The minimum delay
                 // limits polling if the local clock is ahead.
                 let remaining = Duration.seconds(Double(expiresAt) / 1_000 - Date().timeIntervalSince1970)
-                end = min(end, .now + max(Self.pollInterval, remaining))
+                wakeAt = min(wakeAt, .now + max(Self.pollInterval, remaining))
             }
-            await awaitRemoval(of: claim.predecessorKey ?? claim.name, until: end)
+            await awaitRemoval(of: claim.predecessorKey ?? claim.name, until: wakeAt)
             return nil
         }
     }
 
-    private mutating func stayQueued(behind queue: Entry?) async throws(StoreError) {
+    private mutating func joinOrRefreshQueue(behind queue: Entry?) async throws(StoreError) {
         mayHaveWritten = true
         if claim.isQueued {
             if queue == nil { claim.predecessorKey = nil }
-            guard ContinuousClock.now >= refreshAt else { return }
+            guard ContinuousClock.now >= nextQueueRefreshAt else { return }
             try await claim.refreshQueueEntry()
         } else {
-            try await claim.join()
+            try await claim.joinQueue()
             onQueued()
         }
-        refreshAt = .now + claim.queueEntryTTL / 3
+        nextQueueRefreshAt = .now + claim.queueEntryTTL / 3
     }
 
-    private func awaitRemoval(of key: String, until end: ContinuousClock.Instant) async {
+    private func awaitRemoval(of key: String, until wakeAt: ContinuousClock.Instant) async {
         let store = claim.store
         await withTaskGroup(of: Void.self) { group in
-            group.addTask { _ = await LockClaim.sleepUnlessCancelled(until: end) }
+            group.addTask { _ = await LockClaim.sleepUnlessCancelled(until: wakeAt) }
             group.addTask {
-                do throws(StoreError) { try await LockWaiter.watch(key, store) } catch {
+                do throws(StoreError) { try await LockWaiter.watchUntilRemoved(key, store) } catch {
                     // A proxy may not support watches, so poll. The next attempt reports any wider problem.
                     await LockClaim.sleepUnlessCancelled(until: .now + LockWaiter.pollInterval)
                 }
@@ -103,7 +105,7 @@ struct LockWaiter {
         }
     }
 
-    private static func watch(_ key: String, _ store: StoreClient) async throws(StoreError) {
+    private static func watchUntilRemoved(_ key: String, _ store: StoreClient) async throws(StoreError) {
         var events = store.watch(key: key, values: false).makeAsyncIterator()
         while let item = try await events.nextItem() {
             switch item {

@@ -24,15 +24,15 @@ extension StoreClient {
         _ name: String, ttl: Duration = .seconds(15), wait: Duration? = nil, label: String? = nil,
         _ body: @escaping @Sendable (HeldLock) async throws -> Value
     ) async throws -> Value {
-        connection.holders?.enter()
-        defer { connection.holders?.leave() }
+        connection.holderCounter?.increment()
+        defer { connection.holderCounter?.decrement() }
         let lock = try await acquireLock(name, ttl: ttl, wait: wait, label: label)
         let work = Task { try await body(lock) }
         // Not a child task, because renewals must continue while a cancelled body cleans up.
-        let keeper = Task {
-            let loss = await lock.keep()
+        let renewalTask = Task {
+            let lockLostError = await lock.renewUntilLost()
             work.cancel()
-            return loss
+            return lockLostError
         }
         let result = await withTaskCancellationHandler {
             await work.result
@@ -40,10 +40,10 @@ extension StoreClient {
             work.cancel()
         }
         let wasHeld = lock.isHeld
-        keeper.cancel()
-        let loss = await keeper.value
+        renewalTask.cancel()
+        let lockLostError = await renewalTask.value
         let release = await Task { await lock.release() }.value
-        guard wasHeld else { throw loss ?? lock.overdueError }
+        guard wasHeld else { throw lockLostError ?? lock.renewalOverdueError }
         if case .notOwner = release { throw lock.notOwnerError }
         return try result.get()
     }
@@ -53,7 +53,7 @@ extension StoreClient {
         self.init(other.connection.with(timeout: min(other.timeout, maximumTimeout)))
     }
 
-    /// Acquires a lock. The caller must then call `keep` and `release` on it.
+    /// Acquires a lock. The caller must then call `renewUntilLost` and `release` on it.
     package func acquireLock(
         _ name: String, ttl: Duration, wait: Duration?, label: String?, onQueued: @escaping @Sendable () -> Void = {}
     ) async throws(StoreError) -> HeldLock {

@@ -3,19 +3,19 @@ internal import KVDocuments
 internal import KVProtocols
 
 extension HTTPConnection {
-    func session(
-        _ steps: [SessionStep], ttl: Duration, within limit: Duration
+    func sendSessionSteps(
+        _ steps: [SessionStep], ttl: Duration, within timeout: Duration
     ) async throws(StoreError) -> [SessionStep.Result] {
-        let document = SessionDocument(ttl: try Arguments.seconds(ttl), operations: steps.map { .init($0) })
-        let headers = [("content-type", Reply.jsonType)]
+        let document = SessionRequestBody(ttl: try Arguments.ttlSeconds(ttl), operations: steps.map { .init($0) })
+        let headers = [("content-type", Reply.jsonMediaType)]
         var request = Request(.post, "/session", headers: headers, body: try Request.json(document), isWrite: true)
-        var attempts = Attempts(within: limit)
+        var attempts = RetryBudget(within: timeout)
         return try await attempts.run(isWrite: true) { attempts throws(StoreError) in
-            var server = try await select(nil, requiresRecentResponse: true, attempts)
-            // The caller's `limit` already leaves time to try another server.
+            var server = try await selectServer(nil, requiresRecentResponse: true, attempts)
+            // The caller's `timeout` already leaves time to try another server.
             server.reservesFailoverTime = false
             do throws(StoreError) {
-                return try await exchange(request, server, attempts) { reply throws(StoreError) in
+                return try await sendAttempt(request, server, attempts) { reply throws(StoreError) in
                     try results(of: document.operations, in: reply)
                 }
             } catch {
@@ -25,28 +25,28 @@ extension HTTPConnection {
                 let failure = StoreError(
                     .notApplied, "\(server.address) does not support sessions; upgrade the nodes to 0.5.0 or later",
                     code: "sessions_unsupported")
-                report(failure, at: server.address)
+                recordServerFailure(failure, at: server.address)
                 throw failure
             }
         }
     }
 
     private func results(
-        of operations: [SessionDocument.Operation], in reply: Reply
+        of operations: [SessionRequestBody.Operation], in reply: Reply
     ) throws(StoreError) -> [SessionStep.Result] {
         let documents = try reply.document(BatchResultsDocument.self).results
         let results = zip(operations, documents).compactMap { $0.result($1) }
         guard results.count == operations.count, documents.count == operations.count else {
-            throw reply.foreignResponseError()
+            throw reply.notThisStoreError()
         }
         // Count a failed step as a failure of the node, which may be cut off from a leader that other nodes can reach.
-        for case .failed(let error) in results { report(error, at: reply.address) }
+        for case .failed(let error) in results { recordServerFailure(error, at: reply.address) }
         return results
     }
 }
 
 /// The body of `POST /session`.
-private struct SessionDocument: Encodable {
+private struct SessionRequestBody: Encodable {
     struct Operation: Encodable {
         let op: String
         let key: String
@@ -61,12 +61,12 @@ private struct SessionDocument: Encodable {
                 op = "put"
                 value = Data(bytes).base64EncodedString()
                 encoding = "base64"
-            case .renew(let last):
+            case .renew(let lastReceipt):
                 op = "renew"
-                receipt = last
-            case .delete(let last):
+                receipt = lastReceipt
+            case .delete(let lastReceipt):
                 op = "delete"
-                receipt = last
+                receipt = lastReceipt
             }
         }
 

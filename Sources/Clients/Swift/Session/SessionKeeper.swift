@@ -19,41 +19,41 @@ struct SessionKeeper: Sendable {
 
     /// Marks overdue keys as lost and then reads the ledger, so that detecting a loss never depends on a timer or a
     /// response.
-    func current<Value: Sendable>(_ read: (SessionLedger) -> Value) -> Value {
+    func readAfterExpiring<Value: Sendable>(_ read: (SessionLedger) -> Value) -> Value {
         ledger.update { ledger in
-            ledger.expire(.now)
+            ledger.expireOverdueKeys(.now)
             return read(ledger)
         }
     }
 
     /// Renews the keys until the session is closed. Requests may overlap, so that retrying one key does not delay the
     /// other keys.
-    func renew() async {
+    func renewUntilClosed() async {
         await withDiscardingTaskGroup { group in
             while !ledger.read(\.isClosed) {
-                let (steps, next) = ledger.update { ($0.beginRenewals(.now), $0.nextRenewal) }
+                let (steps, next) = ledger.update { ($0.beginRenewals(.now), $0.nextRenewalAt) }
                 if !steps.isEmpty { group.addTask { _ = await send(steps, within: requestTimeout) } }
-                await ledger.wait(until: next) { $0.isClosed || $0.nextRenewal != next }
+                await ledger.wait(until: next) { $0.isClosed || $0.nextRenewalAt != next }
             }
         }
     }
 
     func put(_ values: [Key: [UInt8]]) async throws(StoreError) {
-        var rest = values
-        var attempts = Attempts(within: connection.timeout)
-        while !rest.isEmpty {
-            await waitForIdle(Set(rest.keys), until: attempts.deadline)
+        var remaining = values
+        var attempts = RetryBudget(within: connection.timeout)
+        while !remaining.isEmpty {
+            await waitForAnyIdleKey(Set(remaining.keys), until: attempts.deadline)
             if Task.isCancelled { throw .cancellation(isWrite: true, isSent: false) }
-            let steps = try ledger.update { $0.beginPuts(rest, .now) }.get()
+            let steps = try ledger.update { $0.beginPuts(remaining, .now) }.get()
             // The timeout is at most half the TTL, because one slow partition delays the receipts of all keys, and they
             // must arrive in time for a renewal.
-            let limit = min(ttl / 2, attempts.attemptTimeout(isWrite: true, reservesFailoverTime: true))
+            let timeout = min(ttl / 2, attempts.attemptTimeout(isWrite: true, reservesFailoverTime: true))
             // A separate task shields the request from cancellation, which would lose the receipts that are needed to
             // delete the keys.
-            let results = await Task { await send(steps, within: limit) }.value
-            var errors: [StoreError] = steps.isEmpty ? [Self.busy] : []
+            let results = await Task { await send(steps, within: timeout) }.value
+            var errors: [StoreError] = steps.isEmpty ? [Self.keyBusyError] : []
             for (step, result) in zip(steps, results) {
-                if case .failed(let error) = result { errors.append(error) } else { rest[step.key] = nil }
+                if case .failed(let error) = result { errors.append(error) } else { remaining[step.key] = nil }
             }
             guard
                 let error = errors.first(where: \.mayHaveHappened) ?? errors.first(where: { !$0.isRetryable })
@@ -69,38 +69,39 @@ struct SessionKeeper: Sendable {
     /// Deletes the keys. Unknown outcomes are retried too, because a delete is conditional on its receipt.
     /// - Returns: the error, if some keys could not be deleted and are left to expire.
     func delete(_ keys: Set<Key>) async -> StoreError? {
-        var rest = keys
-        var attempts = Attempts(within: min(ttl, connection.timeout))
-        var failure = Self.busy
+        var remaining = keys
+        var attempts = RetryBudget(within: min(ttl, connection.timeout))
+        var failure = Self.keyBusyError
         repeat {
-            let steps = ledger.update { $0.beginDeletes(rest) }
+            let steps = ledger.update { $0.beginDeletes(remaining) }
             var errors: [StoreError] = []
             for case .failed(let error) in await send(steps, within: min(requestTimeout, attempts.remaining)) {
                 errors.append(error)
                 if !failure.mayHaveHappened { failure = error }
             }
-            rest = ledger.read { rest.filter($0.needsDelete) }
-            if rest.isEmpty { return nil }
+            remaining = ledger.read { remaining.filter($0.needsDelete) }
+            if remaining.isEmpty { return nil }
             if !errors.isEmpty {
                 guard errors.contains(where: { $0.isRetryable || $0.kind == .outcomeUnknown }), await attempts.backoff()
                 else { break }
             }
-            await waitForIdle(rest, until: attempts.deadline)
+            await waitForAnyIdleKey(remaining, until: attempts.deadline)
         } while !Task.isCancelled && ContinuousClock.now < attempts.deadline
         return Task.isCancelled ? .cancellation(isWrite: true, isSent: failure.mayHaveHappened) : failure
     }
 
-    private static let busy = StoreError(.notApplied, "an earlier request for the key is still in flight; retry later")
+    private static let keyBusyError = StoreError(
+        .notApplied, "an earlier request for the key is still in flight; retry later")
 
-    private func waitForIdle(_ keys: Set<Key>, until deadline: ContinuousClock.Instant) async {
-        await ledger.wait(until: deadline) { !keys.isSubset(of: $0.busy) }
+    private func waitForAnyIdleKey(_ keys: Set<Key>, until deadline: ContinuousClock.Instant) async {
+        await ledger.wait(until: deadline) { !keys.isSubset(of: $0.inFlightKeys) }
     }
 
-    private func send(_ steps: [SessionStep], within limit: Duration) async -> [SessionStep.Result] {
+    private func send(_ steps: [SessionStep], within timeout: Duration) async -> [SessionStep.Result] {
         guard !steps.isEmpty else { return [] }
         let sentAt = ContinuousClock.now
         let results: [SessionStep.Result]
-        do { results = try await connection.session(steps, ttl: ttl, within: limit) } catch {
+        do { results = try await connection.sendSessionSteps(steps, ttl: ttl, within: timeout) } catch {
             results = steps.map { _ in .failed(error) }
         }
         ledger.update { $0.finish(steps, results, sentAt: sentAt, .now) }

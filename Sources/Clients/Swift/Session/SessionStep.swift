@@ -9,9 +9,12 @@ package struct SessionStep: Hashable, Sendable {
     }
 
     package enum Result: Hashable, Sendable {
+        /// The put or renewal succeeded.
         case held(receipt: String)
         case deleted
+        /// The key expired, or another writer deleted it.
         case gone
+        /// Another writer replaced the key.
         case replaced
         /// Nothing was written, but the key looks as if an earlier renewal with the same receipt was applied. `receipt`
         /// identifies that write.

@@ -15,8 +15,8 @@ extension StoreClient {
     public nonisolated(nonsending) func withSession<Value>(
         ttl: Duration = .seconds(10), _ body: nonisolated(nonsending) (StoreSession) async throws -> Value
     ) async throws -> Value {
-        connection.holders?.enter()
-        defer { connection.holders?.leave() }
+        connection.holderCounter?.increment()
+        defer { connection.holderCounter?.decrement() }
         let session = try StoreSession(self, ttl: ttl)
         let result: Result<Value, any Error>
         do { result = .success(try await body(session)) } catch { result = .failure(error) }
@@ -30,14 +30,14 @@ public final class StoreSession: Sendable {
     private let keeper: SessionKeeper
     /// The task that renews the keys. It is not a child task, because renewals must continue while a cancelled body
     /// cleans up.
-    private let renewals: Task<Void, Never>
+    private let renewalTask: Task<Void, Never>
 
     /// Starts a session. The caller must end it with `close`.
     package init(_ store: StoreClient, ttl: Duration) throws(StoreError) {
         try Self.validate(ttl: ttl, [])
         let keeper = SessionKeeper(store.connection, ttl: ttl)
         self.keeper = keeper
-        renewals = Task { await keeper.renew() }
+        renewalTask = Task { await keeper.renewUntilClosed() }
     }
 
     /// Durably writes a key, replacing any value, and keeps it alive. This also restores a lost key.
@@ -68,47 +68,51 @@ public final class StoreSession: Sendable {
     /// Durably deletes a key if it still has the session's value, and removes it from `lost`.
     /// - Throws: the errors of `StoreClient.delete`. The key is no longer renewed even then, so it expires.
     public func delete(_ key: String) async throws(StoreError) {
-        if let failure = await keeper.delete([try Arguments.key(key)]) { throw failure }
+        if let failure = await keeper.delete([try Arguments.validatedKey(key)]) { throw failure }
     }
 
     /// Whether the key was put, and has not been deleted or reported lost. Sends no request.
     public func holds(_ key: String) -> Bool {
         let parsedKey: Key
         do { parsedKey = try Key(key) } catch { return false }
-        return keeper.current { $0.holds(parsedKey) }
+        return keeper.readAfterExpiring { $0.holds(parsedKey) }
     }
 
     /// The last 1,000 lost keys that have not been put or deleted since, oldest first. Sends no request, so another
     /// writer's change appears only after the next renewal.
-    public var lost: [LostKey] { keeper.current { $0.lost } }
+    public var lost: [LostKey] { keeper.readAfterExpiring { $0.lostKeys } }
 
-    /// Waits until `lost` is not empty, and returns it.
+    /// Waits until `lostKeys` is not empty, and returns it.
     /// - Returns: `nil` if the task is cancelled or the session has ended.
     public func waitForLoss() async -> [LostKey]? { await waitForLoss(onRenewal: {}) }
 
     /// Like `waitForLoss()`, and calls `onRenewal` whenever `deadline` may have changed.
     package func waitForLoss(onRenewal: () -> Void) async -> [LostKey]? {
         while !Task.isCancelled {
-            let (lost, deadline, isClosed) = keeper.current { ($0.lost, $0.deadline, $0.isClosed) }
+            let (lost, deadline, isClosed) = keeper.readAfterExpiring { ($0.lostKeys, $0.deadline, $0.isClosed) }
             if isClosed { break }
             if !lost.isEmpty { return lost }
             onRenewal()
-            await keeper.ledger.wait(until: deadline) { $0.isClosed || !$0.lost.isEmpty || $0.deadline != deadline }
+            await keeper.ledger.wait(until: deadline) { $0.isClosed || !$0.lostKeys.isEmpty || $0.deadline != deadline }
         }
         return nil
     }
 
     /// The time until which all keys are confirmed to exist. It is the current time if a key is lost, or if there are
     /// no keys.
-    package var deadline: ContinuousClock.Instant { keeper.current { $0.lost.isEmpty ? $0.deadline : nil } ?? .now }
+    package var deadline: ContinuousClock.Instant {
+        keeper.readAfterExpiring { $0.lostKeys.isEmpty ? $0.deadline : nil } ?? .now
+    }
 
-    package func put(pairs: [(String, [UInt8])]) async throws(StoreError) { try await keeper.put(Self.values(pairs)) }
+    package func put(pairs: [(String, [UInt8])]) async throws(StoreError) {
+        try await keeper.put(Self.validatedValues(pairs))
+    }
 
     /// Deletes the keys, even if the task is cancelled. Returns the error if some keys are left to expire.
     package func close() async -> StoreError? {
         let keys = keeper.ledger.update { $0.close(.now) }
         let failure = await Task { [keeper] in await keeper.delete(keys) }.value
-        await renewals.value
+        await renewalTask.value
         return failure
     }
 
@@ -116,10 +120,10 @@ public final class StoreSession: Sendable {
         guard ttl >= .seconds(1), ttl <= .seconds(86_400) else {
             throw StoreError(.invalid, "the TTL of a session must be between 1 second and 24 hours")
         }
-        _ = try values(pairs)
+        _ = try validatedValues(pairs)
     }
 
-    private static func values(_ pairs: [(String, [UInt8])]) throws(StoreError) -> [Key: [UInt8]] {
+    private static func validatedValues(_ pairs: [(String, [UInt8])]) throws(StoreError) -> [Key: [UInt8]] {
         var values: [Key: [UInt8]] = [:]
         for (key, value) in pairs {
             guard value.count <= SessionLedger.maximumValueBytes else {
@@ -128,7 +132,7 @@ public final class StoreSession: Sendable {
                     "the value of \"\(key)\" exceeds a session's limit of 64 KiB; store the data in another key",
                     code: "value_too_large")
             }
-            guard values.updateValue(value, forKey: try Arguments.key(key)) == nil else {
+            guard values.updateValue(value, forKey: try Arguments.validatedKey(key)) == nil else {
                 throw StoreError(.invalid, "the key \"\(key)\" appears twice; remove one", code: "duplicate_key")
             }
         }

@@ -19,7 +19,7 @@ extension StoreClient {
         let view = LiveView(state: state)
         let result: Result<Value, any Error>
         do {
-            try await view.load(within: timeout)
+            try await view.waitUntilLoaded(within: timeout)
             result = .success(try await body(view))
         } catch {
             result = .failure(error)
@@ -61,20 +61,20 @@ public struct LiveView: AsyncSequence, Sendable {
 
     public struct AsyncIterator: AsyncIteratorProtocol {
         let state: Monitor<ViewState>
-        var seen: ViewState.Revision?
+        var lastSeenRevision: ViewState.Revision?
 
         public mutating func next() async throws(StoreError) -> ViewSnapshot? {
-            await state.wait { [seen] in $0.isEnded || $0.revision != seen }
-            let now = state.read {
+            await state.wait { [lastSeenRevision] in $0.isEnded || $0.revision != lastSeenRevision }
+            let current = state.read {
                 (snapshot: $0.snapshot, revision: $0.revision, isEnded: $0.isEnded, error: $0.error)
             }
-            if now.isEnded, let error = now.error { throw error }
-            seen = now.revision
-            return now.isEnded || Task.isCancelled ? nil : now.snapshot
+            if current.isEnded, let error = current.error { throw error }
+            lastSeenRevision = current.revision
+            return current.isEnded || Task.isCancelled ? nil : current.snapshot
         }
     }
 
-    fileprivate func load(within timeout: Duration) async throws(StoreError) {
+    fileprivate func waitUntilLoaded(within timeout: Duration) async throws(StoreError) {
         await state.wait(until: .now + timeout) { $0.isLoaded || $0.isEnded }
         if state.read(\.isLoaded) { return }
         if Task.isCancelled { throw .cancellation(isWrite: false, isSent: false) }

@@ -7,7 +7,7 @@ struct VersionedMap: Sendable {
     private static let overheadBytes = 128
 
     private(set) var entries: [[UInt8]: Entry] = [:]
-    private(set) var bytes = 0
+    private(set) var totalBytes = 0
     /// The deletions after which an older put may still arrive. Each has the number of the watch stream that last
     /// delivered it.
     private var tombstones: [[UInt8]: (version: Version, stream: Int)] = [:]
@@ -19,10 +19,12 @@ struct VersionedMap: Sendable {
     /// Stores the entry unless the map has the same or a newer version of its key. Returns whether the entries changed.
     @discardableResult mutating func put(_ entry: Entry) -> Bool {
         let key = Array(entry.key.utf8)
-        if let known = entries[key]?.version ?? tombstones[key]?.version, known >= entry.version { return false }
+        if let storedVersion = entries[key]?.version ?? tombstones[key]?.version, storedVersion >= entry.version {
+            return false
+        }
         tombstones[key] = nil
-        bytes += Self.size(key: entry.key, value: entry.value)
-        if let old = entries.updateValue(entry, forKey: key) { bytes -= Self.size(key: old.key, value: old.value) }
+        totalBytes += Self.size(key: entry.key, value: entry.value)
+        if let old = entries.updateValue(entry, forKey: key) { totalBytes -= Self.size(key: old.key, value: old.value) }
         return true
     }
 
@@ -34,14 +36,16 @@ struct VersionedMap: Sendable {
                 Entry(key: change.key, value: change.value ?? [], version: change.version, expiresAt: change.expiresAt))
         }
         let key = Array(change.key.utf8)
-        if let known = entries[key]?.version ?? tombstones[key]?.version, known > change.version { return false }
+        if let storedVersion = entries[key]?.version ?? tombstones[key]?.version, storedVersion > change.version {
+            return false
+        }
         tombstones[key] = (change.version, stream)
         guard let old = entries.removeValue(forKey: key) else { return false }
-        bytes -= Self.size(key: old.key, value: old.value)
+        totalBytes -= Self.size(key: old.key, value: old.value)
         return true
     }
 
     /// Removes the tombstones that `stream` delivered. The other tombstones stay, because a stream's position is past
     /// the deletions that it delivered, but not necessarily past the deletions of an earlier stream.
-    mutating func forgetDeletions(of stream: Int) { tombstones = tombstones.filter { $0.value.stream != stream } }
+    mutating func removeTombstones(of stream: Int) { tombstones = tombstones.filter { $0.value.stream != stream } }
 }

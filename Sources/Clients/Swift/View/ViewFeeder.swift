@@ -9,58 +9,60 @@ struct ViewFeeder: Sendable {
     func run() async {
         await run(until: { $0.isEnded }) {
             async let listings: Void = listAfterResets()
-            await follow()
+            await runWatch()
             await listings
         }
     }
 
-    private func follow() async {
-        var attempts = Attempts(within: connection.timeout)
+    private func runWatch() async {
+        var attempts = RetryBudget(within: connection.timeout)
         while !Task.isCancelled {
             let position = state.update { $0.beginStream() }
             await run(until: { $0.needsNewStream }) { await readStream(after: position) }
-            let (hasProgressed, isPlanned) = state.read {
+            let (hasProgressed, isPlannedReconnect) = state.read {
                 ($0.isCurrent || $0.position != position, $0.phase == .listed)
             }
             state.update { $0.endStream() }
             if hasProgressed { attempts.restartTimeout() }
-            if !isPlanned { _ = await attempts.backoffIgnoringDeadline() }
+            if !isPlannedReconnect { _ = await attempts.backoffIgnoringDeadline() }
         }
     }
 
     private func readStream(after position: String?) async {
         do throws(StoreError) {
             var stream = try await connection.watch(
-                WatchTarget(text: prefix, isKey: false, values: true, needsProgress: true), after: position,
-                Attempts(within: connection.timeout))
+                WatchTarget(keyOrPrefix: prefix, isKey: false, includesValues: true, needsProgress: true),
+                after: position,
+                RetryBudget(within: connection.timeout))
             while !Task.isCancelled, var item = try await stream.next() {
                 // Decode the change before taking the lock, because decoding a large value would block readers.
                 if case .change(let kind, let decode) = item { item = .change(kind) { [change = decode()] in change } }
-                state.update { $0.take(item) }
+                state.update { $0.apply(item) }
             }
         } catch {
-            if !Task.isCancelled { state.update { $0.failed(error) } }
+            if !Task.isCancelled { state.update { $0.handleFailure(error) } }
         }
     }
 
     private func listAfterResets() async {
         while !Task.isCancelled {
-            await state.wait { $0.wantsListing($0.resets) }
-            await list(after: state.read(\.resets))
+            await state.wait { $0.needsListing($0.resetCount) }
+            await listKeys(after: state.read(\.resetCount))
         }
     }
 
-    private func list(after reset: Int) async {
-        let request = ListingRequest(keys: KeySelection(prefix: prefix), delimiter: nil, values: true, limit: .max)
-        var attempts = Attempts(within: connection.timeout)
+    private func listKeys(after reset: Int) async {
+        let request = ListingRequest(
+            keys: KeySelection(prefix: prefix), delimiter: nil, includesValues: true, limit: .max)
+        var attempts = RetryBudget(within: connection.timeout)
         var cursor = ""
-        while !Task.isCancelled, state.read({ $0.wantsListing(reset) }) {
+        while !Task.isCancelled, state.read({ $0.needsListing(reset) }) {
             do throws(StoreError) {
                 let page = try await connection.page(of: request, after: cursor)
-                state.update { $0.take(page: page.entries, isLast: page.cursor == nil, after: reset) }
+                state.update { $0.apply(page: page.entries, isLast: page.cursor == nil, after: reset) }
                 cursor = page.cursor ?? ""
             } catch {
-                state.update { $0.failed(error) }
+                state.update { $0.handleFailure(error) }
                 _ = await attempts.backoffIgnoringDeadline()
             }
         }

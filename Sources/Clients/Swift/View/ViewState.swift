@@ -15,7 +15,7 @@ struct ViewState: Sendable {
 
     /// A value that changes whenever the state that readers see changes.
     struct Revision: Equatable, Sendable {
-        let changes: Int
+        let changeCount: Int
         let isCurrent: Bool
     }
 
@@ -23,16 +23,17 @@ struct ViewState: Sendable {
     private let maximumTombstones: Int
     private var map = VersionedMap()
     /// The entries that readers see while the phase is not `following`.
-    private var previous: [[UInt8]: Entry] = [:]
-    private var transaction: [Change] = []
-    private var transactionBytes = 0
-    private var stream = 0
-    private var changes = 0
+    private var lastPublishedEntries: [[UInt8]: Entry] = [:]
+    /// The changes received so far of a transaction that is still incomplete.
+    private var pendingChanges: [Change] = []
+    private var pendingChangeBytes = 0
+    private var streamNumber = 0
+    private var changeCount = 0
     private var isCaughtUp = false
 
     private(set) var phase = Phase.awaitingReset
     /// The number of resets so far. It identifies the listing that is currently needed.
-    private(set) var resets = 0
+    private(set) var resetCount = 0
     private(set) var position: String?
     private(set) var needsNewStream = false
     private(set) var isEnded = false
@@ -44,18 +45,18 @@ struct ViewState: Sendable {
         self.maximumTombstones = maximumTombstones
     }
 
-    var isLoaded: Bool { changes > 0 }
+    var isLoaded: Bool { changeCount > 0 }
     var isCurrent: Bool { phase == .following && isCaughtUp && !isEnded }
-    var revision: Revision { Revision(changes: changes, isCurrent: isCurrent) }
+    var revision: Revision { Revision(changeCount: changeCount, isCurrent: isCurrent) }
     var snapshot: ViewSnapshot {
-        ViewSnapshot(byKey: phase == .following ? map.entries : previous, isCurrent: isCurrent)
+        ViewSnapshot(entriesByKey: phase == .following ? map.entries : lastPublishedEntries, isCurrent: isCurrent)
     }
 
-    func wantsListing(_ reset: Int) -> Bool { phase == .listing && reset == resets && !isEnded }
+    func needsListing(_ reset: Int) -> Bool { phase == .listing && reset == resetCount && !isEnded }
 
     /// Records that a new stream is about to connect. Returns the position to resume from.
     mutating func beginStream() -> String? {
-        stream += 1
+        streamNumber += 1
         needsNewStream = false
         if phase == .listed { phase = .catchingUp }
         return position
@@ -65,36 +66,36 @@ struct ViewState: Sendable {
     /// start.
     mutating func endStream() {
         isCaughtUp = false
-        dropTransaction()
+        clearPendingChanges()
     }
 
-    mutating func take(_ item: WatchItem) {
+    mutating func apply(_ item: WatchItem) {
         guard !isEnded else { return }
         switch item {
         case .reset(let id):
-            unpublish(.listing)
+            beginReload(.listing)
             position = id ?? position
-            resets += 1
+            resetCount += 1
         case _ where phase == .awaitingReset: break
         case .change(_, let decode):
             guard let change = decode() else {
                 return end(StoreError(.notThisStore, "the server sent an invalid change event"))
             }
-            transaction.append(change)
-            transactionBytes += VersionedMap.size(key: change.key, value: change.value)
-            if change.isLast { commit() }
+            pendingChanges.append(change)
+            pendingChangeBytes += VersionedMap.size(key: change.key, value: change.value)
+            if change.isLast { applyPendingChanges() }
         case .heartbeat(let id, let isBehind):
             // Older servers do not mark the end of a transaction, but a position never falls inside a transaction.
-            if id != nil { commit() }
+            if id != nil { applyPendingChanges() }
             position = id ?? position
             isCaughtUp = !isBehind
-            if isCaughtUp { caughtUp(hasPosition: id != nil) }
+            if isCaughtUp { handleCaughtUp(hasPosition: id != nil) }
         }
         checkLimits()
     }
 
-    mutating func take(page: [Entry], isLast: Bool, after reset: Int) {
-        guard wantsListing(reset) else { return }
+    mutating func apply(page: [Entry], isLast: Bool, after reset: Int) {
+        guard needsListing(reset) else { return }
         for entry in page { map.put(entry) }
         if isLast {
             phase = .listed
@@ -103,7 +104,7 @@ struct ViewState: Sendable {
         checkLimits()
     }
 
-    mutating func failed(_ failure: StoreError) {
+    mutating func handleFailure(_ failure: StoreError) {
         guard !isEnded else { return }
         if failure.code == "bad_event_id", position != nil { return restart() }
         if failure.isRetryable { error = failure } else { end(failure) }
@@ -115,51 +116,51 @@ struct ViewState: Sendable {
         error = failure
     }
 
-    private mutating func caughtUp(hasPosition: Bool) {
+    private mutating func handleCaughtUp(hasPosition: Bool) {
         if phase == .catchingUp {
             phase = .following
-            previous = [:]
-            changes += 1
+            lastPublishedEntries = [:]
+            changeCount += 1
         }
         guard phase == .following else { return }
         error = nil
-        if hasPosition { map.forgetDeletions(of: stream) }
+        if hasPosition { map.removeTombstones(of: streamNumber) }
     }
 
-    private mutating func commit() {
-        for change in transaction {
-            if map.apply(change, from: stream), phase == .following { changes += 1 }
+    private mutating func applyPendingChanges() {
+        for change in pendingChanges {
+            if map.apply(change, from: streamNumber), phase == .following { changeCount += 1 }
         }
-        dropTransaction()
+        clearPendingChanges()
     }
 
     private mutating func checkLimits() {
-        if map.bytes > maximumBytes {
+        if map.totalBytes > maximumBytes {
             end(
                 StoreError(
                     .invalid, "the view exceeds \(maximumBytes) bytes; use a longer prefix, or raise maximumBytes",
                     code: "view_too_large"))
-        } else if map.tombstoneCount > maximumTombstones || transactionBytes > maximumBytes {
+        } else if map.tombstoneCount > maximumTombstones || pendingChangeBytes > maximumBytes {
             restart()
         }
     }
 
     /// Reloads the view by discarding the position, because a stream without a position begins with a reset.
     private mutating func restart() {
-        unpublish(.awaitingReset)
+        beginReload(.awaitingReset)
         position = nil
         needsNewStream = true
     }
 
-    private mutating func unpublish(_ next: Phase) {
-        if phase == .following { previous = map.entries }
+    private mutating func beginReload(_ next: Phase) {
+        if phase == .following { lastPublishedEntries = map.entries }
         map = VersionedMap()
         phase = next
-        dropTransaction()
+        clearPendingChanges()
     }
 
-    private mutating func dropTransaction() {
-        transaction = []
-        transactionBytes = 0
+    private mutating func clearPendingChanges() {
+        pendingChanges = []
+        pendingChangeBytes = 0
     }
 }

@@ -17,78 +17,86 @@ package struct Advice {
     /// The map that the steps refer to. During a recovery, `view` does not have this map yet.
     let map: ClusterMap
     /// The members that are known to be running.
-    let running: [NodeID]
+    let runningNodes: [NodeID]
 
     // MARK: Nodes
 
     /// The steps to restart a member that is down. They are the same whether or not the member still has its data.
-    func restart(_ node: NodeInfo) -> [AdviceDocument] {
+    func restartSteps(_ node: NodeInfo) -> [AdviceDocument] {
         let (name, launch): (String, NodeLaunch?) = (node.name, node.launch)
-        let usually: String = launch != nil && launch?.arguments == nil ? "start its program" : "start it as usual"
+        let startInstruction: String =
+            launch != nil && launch?.arguments == nil ? "start its program" : "start it as usual"
         // While the cluster has no controller, a wiped node counts as down even if its network works. A later step
         // covers such a node, so this step excludes it.
-        let runs: String = view.settings.mode == .standIn ? "runs with its data" : "runs"
-        guard !view.isJoined(node) else {
+        let runningCondition: String = view.settings.mode == .standIn ? "runs with its data" : "runs"
+        guard !view.joinedByInvitation(node) else {
             let text =
-                "To bring back \(name), repair its network if it \(runs). If it is stopped and has its data, \(usually)"
-            return [AdviceDocument(when: .hasDirectory, [name], text, start(node))]
+                "To bring back \(name), repair its network if it \(runningCondition). If it is stopped and has its data, \(startInstruction)"
+            return [AdviceDocument(when: .hasDirectory, [name], text, startCommands(node))]
         }
         // Only the first configured node creates a cluster, but it does so as soon as the other configured nodes send
         // heartbeats. Restarting any of them without its data could therefore help to create a cluster.
-        let mayHelpCreate: Bool =
-            map.system != nil && (launch?.mayCreateCluster != false || map.nodes.contains(where: view.isJoined))
+        let mayHelpCreateCluster: Bool =
+            map.system != nil
+            && (launch?.mayCreateCluster != false || map.nodes.contains(where: view.joinedByInvitation))
         let text: String =
-            "To bring back \(name), repair its network if it \(runs). If it is stopped, "
-            + (mayHelpCreate ? "first mark its directory, so that it cannot create a cluster, and then " : "") + usually
-            + (mayHelpCreate ? Self.requiredRelease(on: node) : "")
-        return [AdviceDocument(when: .canReturn, [name], text, (mayHelpCreate ? [rejoin(node)] : []) + start(node))]
+            "To bring back \(name), repair its network if it \(runningCondition). If it is stopped, "
+            + (mayHelpCreateCluster ? "first mark its directory, so that it cannot create a cluster, and then " : "")
+            + startInstruction
+            + (mayHelpCreateCluster ? Self.requiredReleaseNote(for: node) : "")
+        return [
+            AdviceDocument(
+                when: .canReturn, [name], text,
+                (mayHelpCreateCluster ? [rejoinCommand(node)] : []) + startCommands(node))
+        ]
     }
 
     /// The step for a member that was added with `kv node --join` and has lost its data directory.
-    func reinvite(_ node: NodeInfo) -> AdviceDocument {
+    func reinviteStep(_ node: NodeInfo) -> AdviceDocument {
         AdviceDocument(
             when: .lostDirectory, [node.name], "If \(node.name) has lost its data directory, invite it again",
-            invitation(node))
+            invitationCommands(node))
     }
 
     /// The step for a node whose data directory, if it still has one, must never serve again.
-    func replace(_ node: NodeInfo) -> AdviceDocument {
+    func replaceStep(_ node: NodeInfo) -> AdviceDocument {
         let text: String =
             "To bring back \(node.name) as a new member, stop it if it runs, and do not start it before these steps. "
-            + "Its data is moved aside, not deleted" + Self.requiredRelease(on: node)
+            + "Its data is moved aside, not deleted" + Self.requiredReleaseNote(for: node)
         // The commands name other nodes in `--url`, because the operator may have read this advice from the control
         // port of the node that they must now stop.
-        let target: [String] = view.settings.mode == .separate ? [] : ["--url", urls(besides: node)]
+        let target: [String] = view.settings.mode == .separate ? [] : ["--url", controlURLs(excluding: node)]
         let commands: [Command] =
-            view.isJoined(node) ? invitation(node, target: target) : [rejoin(node, asNew: true)] + start(node)
+            view.joinedByInvitation(node)
+            ? invitationCommands(node, target: target) : [rejoinCommand(node, asNew: true)] + startCommands(node)
         return AdviceDocument(when: .canReturnAsNew, [node.name], text, commands)
     }
 
-    static func remove(_ name: String) -> AdviceDocument {
+    static func removeStep(_ name: String) -> AdviceDocument {
         AdviceDocument(
             when: .willNotReturn, [name], "If \(name) will not return, remove it",
-            [Command("kv remove \(Wording.shellWord(name))")])
+            [Command("kv remove \(Wording.shellQuoted(name))")])
     }
 
-    static func acknowledge(_ names: [String]) -> AdviceDocument {
+    static func acknowledgeAlarmStep(_ names: [String]) -> AdviceDocument {
         AdviceDocument(
-            when: .dataIsGone, names, "If \(list(names)) will not return soon, allow re-replication",
+            when: .dataIsGone, names, "If \(commaSeparated(names)) will not return soon, allow re-replication",
             [Command("kv alarm acknowledge")])
     }
 
-    private func start(_ node: NodeInfo) -> [Command] {
-        let unknown: [String] =
-            view.isJoined(node) ? ["--data-dir", "DIR"] : ["--config", "FILE", "--name", node.name]
-        guard let arguments = node.launch == nil ? unknown : node.launch?.arguments else { return [] }
+    private func startCommands(_ node: NodeInfo) -> [Command] {
+        let placeholderArguments: [String] =
+            view.joinedByInvitation(node) ? ["--data-dir", "DIR"] : ["--config", "FILE", "--name", node.name]
+        guard let arguments = node.launch == nil ? placeholderArguments : node.launch?.arguments else { return [] }
         return [Self.command(["node"] + arguments, on: node)]
     }
 
-    private func rejoin(_ node: NodeInfo, asNew: Bool = false) -> Command {
-        let options: [String] = ["--data-dir", node.launch?.directory ?? "DIR", "--url", urls(besides: node)]
+    private func rejoinCommand(_ node: NodeInfo, asNew: Bool = false) -> Command {
+        let options: [String] = ["--data-dir", node.launch?.directory ?? "DIR", "--url", controlURLs(excluding: node)]
         return Self.command(["rejoin", node.name] + options + (asNew ? ["--as-new"] : []), on: node)
     }
 
-    private func invitation(_ node: NodeInfo, target: [String] = []) -> [Command] {
+    private func invitationCommands(_ node: NodeInfo, target: [String] = []) -> [Command] {
         let host = String(node.address[..<(node.address.lastIndex(of: ":") ?? node.address.endIndex)])
         let address: [String] = ["--address", host.filter { $0 != "[" && $0 != "]" }]
         let options: [String] =
@@ -99,10 +107,11 @@ package struct Advice {
         ]
     }
 
-    private func urls(besides node: NodeInfo) -> String {
+    private func controlURLs(excluding node: NodeInfo) -> String {
         guard view.settings.mode != .separate else { return Self.url(view.settings.firstControlAddress, view.settings) }
         let others: [NodeInfo] = map.nodes.filter { $0.name != node.name }
-        let ordered: [NodeInfo] = others.filter { running.contains($0.id) } + others.filter { !running.contains($0.id) }
+        let ordered: [NodeInfo] =
+            others.filter { runningNodes.contains($0.id) } + others.filter { !runningNodes.contains($0.id) }
         return ordered.compactMap(\.controlAddress).prefix(Self.maximumURLs).map { Self.url($0, view.settings) }
             .joined(separator: ",")
     }
@@ -111,43 +120,47 @@ package struct Advice {
 
     /// The step to plan a recovery with `kv recover`.
     /// - Parameter names: the nodes whose return would make a recovery unnecessary.
-    static func plan(without names: [String]) -> AdviceDocument {
+    static func planRecoveryStep(without names: [String]) -> AdviceDocument {
         guard !names.isEmpty else {
             return AdviceDocument(
                 when: .always, [], "Plan a recovery, which changes nothing yet", [Command("kv recover")])
         }
         return AdviceDocument(
             when: .dataIsGone, names,
-            "If \(list(names)) cannot return with \(names.count == 1 ? "its" : "their") data, plan a recovery, which "
+            "If \(commaSeparated(names)) cannot return with \(names.count == 1 ? "its" : "their") data, plan a recovery, which "
                 + "changes nothing yet", [Command("kv recover")])
     }
 
     /// The step to restore a snapshot. The restore is limited to the lost partitions, because in other partitions it
     /// would bring back keys that were deleted after the snapshot.
-    static func restore(_ lost: [Int]) -> AdviceDocument {
+    static func restoreSnapshotStep(_ lostPartitions: [Int]) -> AdviceDocument {
         AdviceDocument(
             when: .hasBackup, [],
             "If you have a snapshot, restore the partitions that the recovery has lost. That keeps newer values, but "
                 + "brings back the keys that were deleted since the snapshot, even after the recovery",
-            [command(["snapshot", "restore", "--partitions", Wording.ranges(lost, separator: ","), "FILE"])])
+            [command(["snapshot", "restore", "--partitions", Wording.ranges(lostPartitions, separator: ","), "FILE"])])
     }
 
     /// The step for nodes that a recovery has dropped. Their cluster continues on other nodes, including `witness`, the
     /// member that reported the recovery to them.
-    func follow(_ witness: NodeInfo) -> AdviceDocument {
-        let commands: [Command] = (witness.controlAddress.map { [$0] } ?? []).map { Self.status(at: $0, view.settings) }
+    func followWitnessStep(_ witness: NodeInfo) -> AdviceDocument {
+        let commands: [Command] = (witness.controlAddress.map { [$0] } ?? []).map {
+            Self.statusCommand(at: $0, view.settings)
+        }
         return AdviceDocument(
             when: .hasDirectory, [witness.name],
             "The cluster continues with \(witness.name). Start it if it is down, and follow the steps that it shows",
             commands)
     }
 
-    func choose(over names: [String]) -> AdviceDocument {
+    /// The step for a cluster that has split into two continuations after a recovery. The operator keeps either this
+    /// one or the one on the nodes in `names`.
+    func chooseContinuationStep(over names: [String]) -> AdviceDocument {
         AdviceDocument(
-            when: .keepOther, names,
-            "To keep this continuation of the cluster, stop \(Self.list(names)), and follow any steps above. To keep "
-                + "the other one instead, stop \(Self.list(map.nodes.map(\.name))), and follow the steps that kv "
-                + "status shows at \(Self.list(names))")
+            when: .keepOtherBranch, names,
+            "To keep this continuation of the cluster, stop \(Self.commaSeparated(names)), and follow any steps above. To keep "
+                + "the other one instead, stop \(Self.commaSeparated(map.nodes.map(\.name))), and follow the steps that kv "
+                + "status shows at \(Self.commaSeparated(names))")
     }
 
     // MARK: Without a cluster map
@@ -174,7 +187,7 @@ package struct Advice {
     ///   - awaited: the configured nodes that have not joined yet.
     ///   - mayCreate: whether to include the step for a new cluster.
     ///   - member: the control address of a node that has a map, if one is known and can be trusted.
-    package static func withoutMap(
+    package static func stepsWithoutMap(
         _ settings: ControllerSettings, awaited: [String], mayCreate: Bool, member: String? = nil
     ) -> [AdviceDocument] {
         let existing = AdviceDocument(
@@ -182,9 +195,9 @@ package struct Advice {
             "If the cluster already existed, start only the nodes that still have their data, or repair their network "
                 + "if they run. Then follow the steps that kv status shows there. If there are none, restore a "
                 + "backup as docs/backups.md describes",
-            member.map { [status(at: $0, settings)] } ?? [])
+            member.map { [statusCommand(at: $0, settings)] } ?? [])
         guard mayCreate else { return [existing] }
-        let missing: String = awaited.isEmpty ? "start all its nodes" : "start \(list(awaited))"
+        let missing: String = awaited.isEmpty ? "start all its nodes" : "start \(commaSeparated(awaited))"
         let create = Self.command(["bootstrap", "--url", url(settings.firstControlAddress, settings)])
         let new = AdviceDocument(
             when: .newCluster, awaited,
@@ -195,7 +208,9 @@ package struct Advice {
 
     /// The step for a wiped node that is contacted only by the node `name`, which was added with `kv node --join`. The
     /// operator confirms that `name` is a member.
-    package static func trust(_ name: String, at address: String, _ settings: ControllerSettings) -> AdviceDocument {
+    package static func trustMemberStep(_ name: String, at address: String, _ settings: ControllerSettings)
+        -> AdviceDocument
+    {
         AdviceDocument(
             when: .isMember, [name], "If kv nodes against another node lists \(name), let this node join through it",
             [command(["bootstrap", "--from", name, "--url", url(address, settings)])])
@@ -205,21 +220,21 @@ package struct Advice {
 
     /// A sentence that names the required release, if the node has no `launch` information and so may run a release
     /// before 0.5.0; otherwise empty. Those releases lack `kv rejoin`, and cannot join with a second invitation.
-    private static func requiredRelease(on node: NodeInfo) -> String {
+    private static func requiredReleaseNote(for node: NodeInfo) -> String {
         node.launch == nil ? ". These commands need kv 0.5.0 or later on its machine" : ""
     }
 
-    private static func status(at address: String, _ settings: ControllerSettings) -> Command {
+    private static func statusCommand(at address: String, _ settings: ControllerSettings) -> Command {
         command(["status", "--url", url(address, settings)])
     }
 
     private static func url(_ address: String, _ settings: ControllerSettings) -> String {
-        "\(settings.isSecured ? "https" : "http")://\(address)"
+        "\(settings.usesTLS ? "https" : "http")://\(address)"
     }
 
     static func command(_ argv: [String], on node: NodeInfo? = nil) -> Command {
-        Command((["kv"] + argv).map(Wording.shellWord).joined(separator: " "), on: node?.name)
+        Command((["kv"] + argv).map(Wording.shellQuoted).joined(separator: " "), on: node?.name)
     }
 
-    static func list(_ names: [String]) -> String { names.joined(separator: ", ") }
+    static func commaSeparated(_ names: [String]) -> String { names.joined(separator: ", ") }
 }

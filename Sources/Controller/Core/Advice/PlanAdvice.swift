@@ -13,12 +13,12 @@ package struct PlanAdvice {
     }
 
     /// One sentence for each kind of loss; empty if nothing is lost.
-    package var losses: [String] {
+    package var lossDescriptions: [String] {
         let lost: [Int] = plan.lost ?? []
-        let recent: [Int] = Array(Set(plan.incomplete).subtracting(lost))
+        let partiallyLost: [Int] = Array(Set(plan.incomplete).subtracting(lost))
         let kinds: [(partitions: [Int], text: String)] = [
             (lost, "all keys may be lost, because no complete replica is left,"),
-            (recent, "recent writes may be lost and deleted keys may reappear"),
+            (partiallyLost, "recent writes may be lost and deleted keys may reappear"),
         ]
         return kinds.filter { !$0.partitions.isEmpty }.map {
             "\($0.text) in \($0.partitions.count) of \(plan.partitions) partitions: \(Wording.ranges($0.partitions))"
@@ -33,21 +33,23 @@ package struct PlanAdvice {
     package var noteOnUnnamedNodes: String? {
         guard !unnamedNodes.isEmpty else { return nil }
         return
-            "\(Advice.list(unnamedNodes)): a number is the former ID of a node that was replaced or removed. It is stopped "
+            "\(Advice.commaSeparated(unnamedNodes)): a number is the former ID of a node that was replaced or removed. It is stopped "
             + "unless a process runs on that node's old data"
     }
 
     /// The command-line options that confirm exactly this plan.
-    var confirmation: [String] {
+    var confirmationOptions: [String] {
         guard plan.incomplete.isEmpty else { return ["--accept-loss"] + (plan.plan.map { ["--plan", $0] } ?? []) }
         return Self.option("stopped", plan.nodesToStop)
     }
 
-    package var applyCommand: String { Self.recover(["--yes"] + confirmation + Self.choices(request)).run }
+    package var applyCommand: String {
+        Self.recoverCommand(["--yes"] + confirmationOptions + Self.commandOptions(request)).run
+    }
 
     /// The steps before the recovery.
-    func steps() -> [AdviceDocument] {
-        if let name = names(in: [.unverified]).first { return Self.decide(about: name, in: request) }
+    func stepsBeforeRecovery() -> [AdviceDocument] {
+        if let name = names(in: [.unverified]).first { return Self.stepsForUnverifiedNode(named: name, in: request) }
         guard plan.needed || !plan.incomplete.isEmpty else { return [] }
         var steps: [AdviceDocument] = []
         if plan.assumption != nil {
@@ -56,7 +58,7 @@ package struct PlanAdvice {
             steps.append(
                 AdviceDocument(
                     when: .areOutdated, names(in: [.responded]), "If that is not so, plan with this command instead",
-                    [Self.recover(Self.choices(next))]))
+                    [Self.recoverCommand(Self.commandOptions(next))]))
         }
         let text: String =
             plan.nodesToStop.isEmpty ? "To apply this plan" : "To apply this plan, first stop \(plan.processesToStop)"
@@ -66,29 +68,29 @@ package struct PlanAdvice {
     }
 
     /// The steps after the recovery.
-    func finalSteps(_ advice: Advice) -> [AdviceDocument] {
+    func stepsAfterRecovery(_ advice: Advice) -> [AdviceDocument] {
         // A node that is running without data rejoins automatically.
-        let silent: [String] = plan.nodes.filter { $0.state == .silent && $0.empty != true }.map(\.name)
-        let kept: [NodeInfo] = advice.map.nodes.filter { silent.contains($0.name) }
-        let dropped: [NodeInfo] = silent.compactMap(advice.map.dropped)
-        return kept.flatMap(advice.restart) + dropped.map(advice.replace) + (restore.map { [$0] } ?? [])
+        let unresponsiveNames: [String] = plan.nodes.filter { $0.state == .silent && $0.empty != true }.map(\.name)
+        let kept: [NodeInfo] = advice.map.nodes.filter { unresponsiveNames.contains($0.name) }
+        let dropped: [NodeInfo] = unresponsiveNames.compactMap(advice.map.dropped)
+        return kept.flatMap(advice.restartSteps) + dropped.map(advice.replaceStep) + (restoreStep.map { [$0] } ?? [])
     }
 
-    var restore: AdviceDocument? { plan.lost.map(Advice.restore) }
+    var restoreStep: AdviceDocument? { plan.lost.map(Advice.restoreSnapshotStep) }
 
     /// The steps for a node that claims to have data, but cannot be verified as a member.
-    static func decide(about name: String, in request: RecoveryRequest) -> [AdviceDocument] {
+    static func stepsForUnverifiedNode(named name: String, in request: RecoveryRequest) -> [AdviceDocument] {
         var (including, excluding): (RecoveryRequest, RecoveryRequest) = (request, request)
         including.included.append(name)
         excluding.excluded.append(name)
         return [
             AdviceDocument(
                 when: .isMember, [name], "If you know that \(name) is a member, trust its data and tokens",
-                [Self.recover(choices(including))]),
+                [Self.recoverCommand(commandOptions(including))]),
             AdviceDocument(
                 when: .isNotMember, [name],
                 "Otherwise ignore it. A node with an older map than the others has probably been removed",
-                [Self.recover(choices(excluding))]),
+                [Self.recoverCommand(commandOptions(excluding))]),
         ]
     }
 
@@ -96,7 +98,8 @@ package struct PlanAdvice {
         plan.nodes.filter { states.contains($0.state) }.map(\.name)
     }
 
-    private static func choices(_ request: RecoveryRequest) -> [String] {
+    /// The command-line options that repeat the request's restored, included and excluded nodes.
+    private static func commandOptions(_ request: RecoveryRequest) -> [String] {
         Self.option("restored", request.restored) + Self.option("include", request.included)
             + Self.option("exclude", request.excluded)
     }
@@ -105,5 +108,7 @@ package struct PlanAdvice {
         values.isEmpty ? [] : ["--\(name)"] + values
     }
 
-    private static func recover(_ options: [String]) -> AdviceDocument.Command { Advice.command(["recover"] + options) }
+    private static func recoverCommand(_ options: [String]) -> AdviceDocument.Command {
+        Advice.command(["recover"] + options)
+    }
 }

@@ -10,17 +10,17 @@ struct ControlPortMonitor {
     /// How long this node waits, as a multiple of `fail_after_ms`, before it transfers leadership again if it becomes
     /// the active controller once more. If all control ports are blocked, the controller tries each port at this
     /// interval.
-    private static let cooldown = 20
+    private static let cooldownFactor = 20
 
     /// The observations since this node became the active controller.
     private struct Tenure {
-        var steppedAt: Int?
-        var silence: [NodeID: Int] = [:]
-        var exempt: Set<NodeID> = []
+        var updatedAt: Int?
+        var timeWithoutHeartbeat: [NodeID: Int] = [:]
+        var exemptPeers: Set<NodeID> = []
         var exemptUntil = 0
-        var blocked: [NodeID] = []
-        var attempts = 0
-        var requestedAt: Int?
+        var blockedPeers: [NodeID] = []
+        var transferAttempts = 0
+        var transferRequestedAt: Int?
         var cooldownEnd: Int?
     }
 
@@ -28,47 +28,49 @@ struct ControlPortMonitor {
     private var cooldownEnd = Int.min
 
     /// The peers whose missing heartbeats must not count as a failure.
-    var exempt: Set<NodeID> { tenure.exempt }
+    var exemptPeers: Set<NodeID> { tenure.exemptPeers }
     /// The peers that cannot reach the control port. Empty unless they are the majority of the connected peers.
-    var blocked: [NodeID] { tenure.blocked }
+    var blockedPeers: [NodeID] { tenure.blockedPeers }
 
     mutating func recordHeartbeat(_ node: NodeID) {
-        tenure.silence[node] = nil
-        tenure.exempt.remove(node)
+        tenure.timeWithoutHeartbeat[node] = nil
+        tenure.exemptPeers.remove(node)
     }
 
     /// Updates how long each connected peer has sent no heartbeat. Call this on every tick of the active controller,
     /// before failure detection.
-    mutating func step(connected: Set<NodeID>, limits: FailureDetector.Limits, now: Int) {
-        let gap = now - (tenure.steppedAt ?? now)
-        let elapsed = gap > limits.stall ? 0 : gap
-        var silence: [NodeID: Int] = [:]
-        for node in connected { silence[node] = tenure.silence[node, default: 0] + elapsed }
-        (tenure.silence, tenure.steppedAt) = (silence, now)
+    mutating func update(connected: Set<NodeID>, limits: FailureDetector.Limits, now: Int) {
+        let gap = now - (tenure.updatedAt ?? now)
+        let elapsed = gap > limits.pauseThreshold ? 0 : gap
+        var timeWithoutHeartbeat: [NodeID: Int] = [:]
+        for node in connected { timeWithoutHeartbeat[node] = tenure.timeWithoutHeartbeat[node, default: 0] + elapsed }
+        (tenure.timeWithoutHeartbeat, tenure.updatedAt) = (timeWithoutHeartbeat, now)
 
         func majority(silentFor duration: Int) -> [NodeID] {
-            let silent = connected.filter { silence[$0, default: 0] >= duration }
+            let silent = connected.filter { timeWithoutHeartbeat[$0, default: 0] >= duration }
             return 2 * silent.count > connected.count ? silent.sorted() : []
         }
         let suspects = majority(silentFor: limits.suspectAfter)
         // The exemption outlasts the outage, because the peers do not all reconnect at the same moment.
         if !suspects.isEmpty { tenure.exemptUntil = now + limits.failAfter }
-        tenure.exempt = now < tenure.exemptUntil ? tenure.exempt.union(suspects).intersection(connected) : []
-        tenure.blocked = majority(silentFor: limits.failAfter)
+        tenure.exemptPeers = now < tenure.exemptUntil ? tenure.exemptPeers.union(suspects).intersection(connected) : []
+        tenure.blockedPeers = majority(silentFor: limits.failAfter)
     }
 
     /// Returns the replica of the system partition that should take over its leadership; `nil` if no transfer is needed
     /// now. Successors are chosen in circular order of node IDs, so that two blocked nodes do not pass leadership back
     /// and forth. A retry skips the candidate that did not take over.
     mutating func takeSuccessor(of me: NodeID, among members: [NodeID], failAfter: Int, now: Int) -> NodeID? {
-        guard !blocked.isEmpty, now >= cooldownEnd else { return nil }
-        if let requestedAt = tenure.requestedAt, now < requestedAt + Self.retryInterval { return nil }
-        let peers = members.filter { tenure.silence[$0] != nil }.sorted()
+        guard !blockedPeers.isEmpty, now >= cooldownEnd else { return nil }
+        if let transferRequestedAt = tenure.transferRequestedAt, now < transferRequestedAt + Self.retryInterval {
+            return nil
+        }
+        let peers = members.filter { tenure.timeWithoutHeartbeat[$0] != nil }.sorted()
         let ring = peers.filter { $0 > me } + peers.filter { $0 < me }
         guard !ring.isEmpty else { return nil }
-        (tenure.requestedAt, tenure.cooldownEnd) = (now, now + Self.cooldown * failAfter)
-        tenure.attempts += 1
-        return ring[(tenure.attempts - 1) % ring.count]
+        (tenure.transferRequestedAt, tenure.cooldownEnd) = (now, now + Self.cooldownFactor * failAfter)
+        tenure.transferAttempts += 1
+        return ring[(tenure.transferAttempts - 1) % ring.count]
     }
 
     /// Discards the observations, but keeps the cooldown. Call this while another node leads the system partition.

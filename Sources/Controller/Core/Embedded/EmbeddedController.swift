@@ -10,6 +10,7 @@ import Synchronization
 /// The actor blocks its own queue while a write commits, because an `await` would let other calls see a state that is
 /// about to change.
 package actor EmbeddedController {
+    /// Reports the cluster's status while no controller is available.
     nonisolated package let standby: StandbyController
     private let core: EmbeddedCore
     private let system: any SystemPartition
@@ -50,12 +51,12 @@ package actor EmbeddedController {
     }
 
     /// Saves the newest events. Call this before the node transfers its leadership of the system partition.
-    package func flush() { core.active()?.flush() }
+    package func flush() { core.activeCore()?.flush() }
 
     /// The controller, if it is active on this node. Use the result for a single request, and not for heartbeats, ticks
     /// or a recovery.
-    package func active() -> Controller? {
-        core.active().map { Controller(Controller.SharedCore(core: $0, executor: executor)) }
+    package func activeController() -> Controller? {
+        core.activeCore().map { Controller(Controller.SharedCore(core: $0, executor: executor)) }
     }
 
     /// Whether the controller is active on this node and responsive. Reading this does not wait for the controller's

@@ -34,7 +34,7 @@ package final class EmbeddedCore {
     private var portMonitor = ControlPortMonitor()
     /// The core that is running a recovery. It takes precedence over `role`, because a recovery fences the nodes, which
     /// ends all leadership.
-    private var recovering: ControllerCore?
+    private var recoveringCore: ControllerCore?
     /// The map that results from creating or recovering the cluster, with the controller's initial state (`Seed`). It
     /// is kept until this node has saved it.
     private var seedMap: ClusterMap?
@@ -43,8 +43,8 @@ package final class EmbeddedCore {
     private var peerClusterIDs: [String: UInt64] = [:]
     private var claimants = Claimants()
     private var loggedFailure: String?
-    private var nextTakeover: Int = .min
-    private var nextWaitingNotice: Int
+    private var nextTakeoverAt: Int = .min
+    private var nextWaitingNoticeAt: Int
 
     package init(
         name: String, settings: ControllerSettings, mayCreateCluster: Bool, system: any SystemPartition, logger: Logger,
@@ -59,29 +59,31 @@ package final class EmbeddedCore {
         self.clock = clock
         self.makeRandom = makeRandom
         founding = Founding(settings, isFounder: mayCreateCluster)
-        nextWaitingNotice = clock.monotonic() + 3_000
+        nextWaitingNoticeAt = clock.monotonic() + 3_000
     }
 
     /// Updates `role`, and returns the active core if this node leads the system partition and has that partition's
     /// current state. May block while it loads or confirms the state.
-    package func active() -> ControllerCore? {
+    package func activeCore() -> ControllerCore? {
         let status = system.status
         if let map = status.map {
-            founding.end()
+            founding.ruleOutCreation()
             if map.epoch >= seedMap?.epoch ?? 0 { seedMap = nil }
         }
         switch role {
-        case .founding where !founding.isDue(now: clock.monotonic()): role = .idle
+        case .founding where !founding.isReadyToCreate(now: clock.monotonic()): role = .idle
         case .leading(_, let persistence):
-            if persistence.revocation != nil || status.term == nil && status.leader != nil { stepDown() }
+            if persistence.revocationError != nil || status.term == nil && status.leader != nil { stepDown() }
         default: break
         }
         guard let term = status.term, seedMap == nil else { return nil }
-        if case .leading(let core, let persistence) = role, persistence.term == term || confirm() { return core }
+        if case .leading(let core, let persistence) = role, persistence.term == term || confirmStateIsCurrent() {
+            return core
+        }
         return takeOver(term)
     }
 
-    /// Whether a controller was running after the last call of `active`. Unlike `active`, this never blocks.
+    /// Whether a controller was running after the last call of `activeCore`. Unlike `activeCore`, this never blocks.
     var isLeading: Bool { if case .leading = role { true } else { false } }
 
     /// Whether a node of an existing cluster has recently sent a heartbeat here. See `Heartbeat.hasDetectedCluster`.
@@ -94,18 +96,19 @@ package final class EmbeddedCore {
     func foundingStatus(member: String?) -> FoundingStatus {
         let now: Int = clock.monotonic()
         return FoundingStatus(
-            obstacle: founding.obstacle(now: now), awaited: founding.awaited,
-            advice: Advice.withoutMap(
-                settings, awaited: founding.awaited, mayCreate: founding.mayBeNew(now: now), member: member))
+            obstacle: founding.obstacle(now: now), awaitedNodes: founding.awaitedNodes,
+            advice: Advice.stepsWithoutMap(
+                settings, awaited: founding.awaitedNodes, mayCreate: founding.mayBeNewCluster(now: now), member: member)
+        )
     }
 
     /// Performs the periodic work. Call it every 100 ms.
     package func tick() {
         if case let status = system.status, status.term == nil, status.leader != nil { portMonitor.endTenure() }
-        guard recovering == nil else { return }
+        guard recoveringCore == nil else { return }
         logAwaitedNodes()
         do throws(ControllerError) {
-            if let core = active() {
+            if let core = activeCore() {
                 checkControlPort(for: core)
                 core.tick(nowMilliseconds: clock.monotonic())
                 guard try core.systemChanges.adopt(.reported(in: core.view) ?? SharedSettings(settings)) else { return }
@@ -119,17 +122,17 @@ package final class EmbeddedCore {
                 seedMap = try core.systemChanges.seedMap(on: settings.nodes)
             }
         } catch {
-            report(error)
+            logFailure(error)
         }
     }
 
     package func heartbeat(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
         founding.recordHeartbeat(heartbeat, now: clock.monotonic())
         if heartbeat.isCopy == true {
-            guard recovering == nil, let core = active() else { throw .notActive }
+            guard recoveringCore == nil, let core = activeCore() else { throw .notActive }
             return try handle(heartbeat, by: core)
         }
-        guard !reportsDrop(heartbeat) else { throw .notActive }
+        guard !recordDropReport(heartbeat) else { throw .notActive }
         if heartbeat.credential.standing(among: system.status.map?.nodes ?? []).permits(.participate) {
             portMonitor.recordHeartbeat(heartbeat.node)
         }
@@ -138,41 +141,41 @@ package final class EmbeddedCore {
         {
             peerClusterIDs[heartbeat.name] = heartbeat.cluster
         }
-        if let recovering {
+        if let recoveringCore {
             // The recovering core's state may be stale, so it sends only the recovery's requests.
-            var reply = try recovering.heartbeat(heartbeat)
+            var reply = try recoveringCore.heartbeat(heartbeat)
             reply.ballot = .zero
-            return reply.fence == nil ? MapRelay.hold(heartbeat) : reply
+            return reply.fence == nil ? MapRelay.noOpReply(heartbeat) : reply
         }
-        if let core = active() { return try handle(heartbeat, by: core) }
+        if let core = activeCore() { return try handle(heartbeat, by: core) }
         let status = system.status
         // The address is recorded only if the sender is not connected. A node that is still connected has not changed
         // its address, so a different address would belong to a copy of the node.
-        if status.leader == nil, status.map?.system != nil, !status.connected.contains(heartbeat.node) {
+        if status.leader == nil, status.map?.system != nil, !status.connectedPeers.contains(heartbeat.node) {
             system.recordPeerAddress(heartbeat)
         }
         // The founder, the node that creates the cluster, shares the first map with other nodes only after saving it.
         // Otherwise a crash could make the founder lose a map that some nodes already have, and it could not make the
         // remaining nodes wait for that map.
-        let isPrivate = founding.isPossible && heartbeat.name != name
-        if let reply = MapRelay.reply(to: heartbeat, with: isPrivate ? nil : seedMap ?? status.map) { return reply }
-        guard founding.isPossible else { throw .notActive }
-        return seedMap == nil ? try createCluster(with: heartbeat) : MapRelay.hold(heartbeat)
+        let withholdsMap = founding.mayCreateCluster && heartbeat.name != name
+        if let reply = MapRelay.reply(to: heartbeat, with: withholdsMap ? nil : seedMap ?? status.map) { return reply }
+        guard founding.mayCreateCluster else { throw .notActive }
+        return seedMap == nil ? try createCluster(with: heartbeat) : MapRelay.noOpReply(heartbeat)
     }
 
     /// Returns whether the heartbeat reports that a recovery has dropped this node, and if so, records that report. No
     /// controller on this node may accept or reject the sender of such a heartbeat.
-    private func reportsDrop(_ heartbeat: Heartbeat) -> Bool {
+    private func recordDropReport(_ heartbeat: Heartbeat) -> Bool {
         let status: SystemStatus = system.status
         guard let map = status.map, heartbeat.cluster == map.cluster, let me = map.node(named: name)?.id,
             heartbeat.dropped?.contains(me) == true
         else { return false }
         // A member that had dropped this node would reject links to this node. If the member is still connected, the
         // sender may therefore be a copy of that member, and its claim is not trusted.
-        if map.isWitness(heartbeat), !status.connected.contains(heartbeat.node) {
+        if map.isTrustedWitness(heartbeat), !status.connectedPeers.contains(heartbeat.node) {
             system.recordDrop(of: me, by: heartbeat.node)
         } else {
-            claimants.note(heartbeat.name, now: clock.monotonic())
+            claimants.record(heartbeat.name, now: clock.monotonic())
         }
         return true
     }
@@ -190,7 +193,7 @@ package final class EmbeddedCore {
     private func checkControlPort(for core: ControllerCore) {
         guard let map = core.clusterMap, let me = map.node(named: name) else { return }
         let (limits, now) = (core.view.detector.limits, clock.monotonic())
-        portMonitor.step(connected: system.status.connected, limits: limits, now: now)
+        portMonitor.update(connected: system.status.connectedPeers, limits: limits, now: now)
         core.note(controlPort: portMonitor, of: me)
         let members = map.system?.members ?? []
         if let successor = portMonitor.takeSuccessor(of: me.id, among: members, failAfter: limits.failAfter, now: now) {
@@ -202,16 +205,20 @@ package final class EmbeddedCore {
     private func handle(_ heartbeat: Heartbeat, by core: ControllerCore) throws(ControllerError) -> HeartbeatReply {
         // A heartbeat with a newer map than the core's should raise an alarm only if no other controller has taken
         // over, so confirm that first.
-        guard heartbeat.mapEpoch <= core.clusterMap?.epoch ?? 0 || confirm() else { throw .notActive }
+        guard heartbeat.mapEpoch <= core.clusterMap?.epoch ?? 0 || confirmStateIsCurrent() else { throw .notActive }
         var reply = try deliver(heartbeat, to: core)
         // Any verdict other than `.welcome` makes a node stop voting or discard its data, so it must not come from a
         // stale state.
-        guard reply.verdict == .welcome || confirm(), case .leading(_, let persistence) = role else { throw .notActive }
+        guard reply.verdict == .welcome || confirmStateIsCurrent(), case .leading(_, let persistence) = role else {
+            throw .notActive
+        }
         reply.ballot = persistence.term.ballot
         return reply
     }
 
-    private func confirm() -> Bool {
+    /// Returns whether this node still leads the system partition, and no other controller has written its state. Steps
+    /// down if the check of the state fails.
+    private func confirmStateIsCurrent() -> Bool {
         guard case .leading(_, let persistence) = role, let term = system.status.term else { return false }
         do {
             try persistence.confirm(in: term)
@@ -224,19 +231,19 @@ package final class EmbeddedCore {
 
     private func takeOver(_ term: SystemStatus.Term) -> ControllerCore? {
         stepDown()
-        let begunAt: Int = clock.monotonic()
-        guard begunAt >= nextTakeover else { return nil }
+        let startedAt: Int = clock.monotonic()
+        guard startedAt >= nextTakeoverAt else { return nil }
         let persistence = SystemPersistence(system, term: term)
         do {
             let core = try makeCore(persistence, mode: .embedded(node: name))
             (role, loggedFailure) = (.leading(core, persistence), nil)
             return core
         } catch {
-            if clock.monotonic() - begunAt >= Self.takeoverBackoffMilliseconds {
-                nextTakeover = clock.monotonic() + Self.takeoverBackoffMilliseconds
+            if clock.monotonic() - startedAt >= Self.takeoverBackoffMilliseconds {
+                nextTakeoverAt = clock.monotonic() + Self.takeoverBackoffMilliseconds
             }
             // A revocation only means that this node lost an election, which is routine and not logged.
-            if persistence.revocation == nil { report(error) }
+            if persistence.revocationError == nil { logFailure(error) }
             return nil
         }
     }
@@ -259,22 +266,22 @@ package final class EmbeddedCore {
     }
 
     private func logAwaitedNodes() {
-        guard founding.isPossible, !founding.awaited.isEmpty, system.status.map == nil,
-            clock.monotonic() >= nextWaitingNotice
+        guard founding.mayCreateCluster, !founding.awaitedNodes.isEmpty, system.status.map == nil,
+            clock.monotonic() >= nextWaitingNoticeAt
         else {
             return
         }
-        nextWaitingNotice = clock.monotonic() + 60_000
+        nextWaitingNoticeAt = clock.monotonic() + 60_000
         logger.notice(
             "waiting for all configured nodes before creating the cluster; start them in parallel",
-            metadata: ["nodes": "\(founding.awaited.joined(separator: ", "))"])
+            metadata: ["nodes": "\(founding.awaitedNodes.joined(separator: ", "))"])
     }
 
     private func createCluster(with heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
-        if case .idle = role, founding.isDue(now: clock.monotonic()) {
+        if case .idle = role, founding.isReadyToCreate(now: clock.monotonic()) {
             role = .founding(try makeCore(VolatileState(), mode: .founding))
         }
-        guard case .founding(let core) = role else { throw founding.error }
+        guard case .founding(let core) = role else { throw founding.notCreatedError }
         var reply = try deliver(heartbeat, to: core)
         (reply.ballot, reply.nextMilliseconds) = (.zero, 100)
         return reply
@@ -284,16 +291,16 @@ package final class EmbeddedCore {
 
     package func beginRecovery(_ request: RecoveryRequest) throws(ControllerError) {
         let core: ControllerCore
-        if let running = recovering ?? active() { core = running } else { core = try makeStandIn(request) }
+        if let running = recoveringCore ?? activeCore() { core = running } else { core = try makeStandIn(request) }
         try core.beginRecovery(request)
-        recovering = core
+        recoveringCore = core
     }
 
     /// Advances the recovery, and returns its result; `nil` while the recovery is waiting for nodes.
     package func pollRecovery() throws(ControllerError) -> RecoveryDocument? {
-        guard let core = recovering.take() else { throw ControllerError(.conflict, "No recovery is in progress.") }
+        guard let core = recoveringCore.take() else { throw ControllerError(.conflict, "No recovery is in progress.") }
         guard let document = try core.pollRecovery() else {
-            recovering = core
+            recoveringCore = core
             return nil
         }
         guard document.done else {
@@ -311,17 +318,18 @@ package final class EmbeddedCore {
     /// controller.
     private func requireCompleteView(for plan: RecoveryDocument) throws(ControllerError) {
         let status: SystemStatus = system.status
-        let linked: [String] = status.connected.compactMap { status.map?.node($0)?.name }
-        let missed: [String] = plan.nodes.filter { $0.state == .silent && linked.contains($0.name) }.map(\.name)
-        guard !missed.isEmpty else { return }
+        let connectedNames: [String] = status.connectedPeers.compactMap { status.map?.node($0)?.name }
+        let unresponsiveNames: [String] = plan.nodes.filter { $0.state == .silent && connectedNames.contains($0.name) }
+            .map(\.name)
+        guard !unresponsiveNames.isEmpty else { return }
         throw ControllerError(
             .conflict,
-            "Cannot plan a recovery, because \(name) has a partial view: it is connected to \(Wording.list(missed)), "
-                + "but gets no heartbeats from there. Run kv status against \(missed[0]), and check the links between "
+            "Cannot plan a recovery, because \(name) has a partial view: it is connected to \(Wording.list(unresponsiveNames)), "
+                + "but gets no heartbeats from there. Run kv status against \(unresponsiveNames[0]), and check the links between "
                 + "the control ports.")
     }
 
-    package func cancelRecovery() { recovering.take()?.cancelRecovery() }
+    package func cancelRecovery() { recoveringCore.take()?.cancelRecovery() }
 
     /// Creates a temporary core for a cluster that has no active controller. That core can commit only a recovery.
     private func makeStandIn(_ request: RecoveryRequest) throws(ControllerError) -> ControllerCore {
@@ -330,7 +338,7 @@ package final class EmbeddedCore {
             .first
         var state = VolatileState()
         if let map = seedMap ?? system.status.map {
-            let record = system.run(.readLocally(SystemPersistence.headRecord))
+            let record = system.run(.readLocally(SystemPersistence.headRecordNumber))
             do { state = try VolatileState(map, record: record) } catch {
                 throw ControllerError(.unavailable, "\(error)")
             }
@@ -348,7 +356,7 @@ package final class EmbeddedCore {
     {
         var settings = settings
         settings.mode = mode
-        if founding.isPossible { settings.allowsBootstrap = true }
+        if founding.mayCreateCluster { settings.allowsBootstrap = true }
         do {
             return try ControllerCore(
                 settings: settings, persistence: persistence, logger: logger, clock: clock,
@@ -358,7 +366,7 @@ package final class EmbeddedCore {
         }
     }
 
-    private func report(_ error: ControllerError) {
+    private func logFailure(_ error: ControllerError) {
         if loggedFailure != error.message { logger.error("controller failed", metadata: ["error": "\(error)"]) }
         loggedFailure = error.message
     }

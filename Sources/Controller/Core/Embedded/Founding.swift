@@ -7,12 +7,13 @@ package struct FoundingStatus: Sendable {
     /// there is none.
     package let obstacle: String?
     /// The configured nodes that this node is waiting for.
-    package let awaited: [String]
+    package let awaitedNodes: [String]
     package let advice: [AdviceDocument]
 }
 
 /// The response of the first node to `kv bootstrap`.
 package struct BootstrapProgress: Sendable {
+    /// Whether creating a cluster was already allowed before this request.
     package let wasAllowed: Bool
     /// The reason why there is no cluster yet.
     package let obstacle: String
@@ -25,82 +26,89 @@ package struct BootstrapProgress: Sendable {
 /// outlive all configured nodes. Once those are present, the founder therefore waits a little longer for heartbeats
 /// from such a cluster.
 struct Founding {
-    private var missing: [String]
-    private var isCandidate: Bool
+    private var missingNodes: [String]
+    private var isEligibleFounder: Bool
     private var isAllowed: Bool
     private let expectsCluster: Bool
     /// How long to wait for heartbeats from an existing cluster, in milliseconds. It is long enough for a node's search
     /// for its controller to time out and restart.
     private let discoveryMilliseconds: Int
-    private var earliestCreation: Int = 0
+    private var earliestCreationAt: Int = 0
     /// The last node of an existing cluster that sent a heartbeat here, and when.
-    private var member: (name: String, at: Int)?
-    private var witness: (name: String, at: Int)?
+    private var lastExistingMember: (name: String, at: Int)?
+    /// The last node that reported receiving a heartbeat from an existing cluster, and when.
+    private var lastClusterReporter: (name: String, at: Int)?
 
     init(_ settings: ControllerSettings, isFounder: Bool) {
-        missing = settings.nodes
+        missingNodes = settings.nodes
         isAllowed = settings.allowsBootstrap
         expectsCluster = settings.expectsCluster
-        isCandidate = isFounder && !expectsCluster && !settings.nodes.isEmpty
+        isEligibleFounder = isFounder && !expectsCluster && !settings.nodes.isEmpty
         discoveryMilliseconds = settings.hasNoPredecessor ? 0 : 2 * settings.heartbeatMilliseconds + 1_500
     }
 
-    var isPossible: Bool { isCandidate && isAllowed }
+    var mayCreateCluster: Bool { isEligibleFounder && isAllowed }
 
     /// The nodes that the founder is waiting for.
-    var awaited: [String] { isCandidate ? missing : [] }
+    var awaitedNodes: [String] { isEligibleFounder ? missingNodes : [] }
 
     /// Whether this node has seen no sign of an existing cluster.
-    func mayBeNew(now: Int) -> Bool {
-        !expectsCluster && member == nil && witness.map { now >= $0.at + discoveryMilliseconds } ?? true
+    func mayBeNewCluster(now: Int) -> Bool {
+        !expectsCluster && lastExistingMember == nil
+            && lastClusterReporter.map { now >= $0.at + discoveryMilliseconds } ?? true
     }
 
     /// Overrides `allow_bootstrap` for this process. All other conditions still apply.
     mutating func allow(now: Int) -> BootstrapProgress {
         let wasAllowed: Bool = isAllowed
         isAllowed = true
-        let waiting: String = missing.isEmpty ? "The cluster is being created." : error.message
-        return BootstrapProgress(wasAllowed: wasAllowed, obstacle: obstacle(now: now) ?? waiting)
+        let waitingMessage: String = missingNodes.isEmpty ? "The cluster is being created." : notCreatedError.message
+        return BootstrapProgress(wasAllowed: wasAllowed, obstacle: obstacle(now: now) ?? waitingMessage)
     }
 
-    func isDue(now: Int) -> Bool { isPossible && missing.isEmpty && now >= earliestCreation }
+    func isReadyToCreate(now: Int) -> Bool { mayCreateCluster && missingNodes.isEmpty && now >= earliestCreationAt }
 
     /// Whether a node of an existing cluster has recently sent a heartbeat here. This node may be the only one that the
     /// cluster reaches, so it must then notify the founder.
-    func hasDetectedCluster(now: Int) -> Bool { member.map { now < $0.at + discoveryMilliseconds } ?? false }
+    func hasDetectedCluster(now: Int) -> Bool {
+        lastExistingMember.map { now < $0.at + discoveryMilliseconds } ?? false
+    }
 
     /// The reason why no cluster is created even if all configured nodes are running; `nil` if there is none.
     func obstacle(now: Int) -> String? {
-        let fix: String = "so no new cluster is created"
-        if let member { return "It has received heartbeats from \(member.name) of an existing cluster, \(fix)" }
-        if let witness, now < witness.at + discoveryMilliseconds {
-            return "\(witness.name) knows of an existing cluster, \(fix)"
+        let consequence: String = "so no new cluster is created"
+        if let lastExistingMember {
+            return "It has received heartbeats from \(lastExistingMember.name) of an existing cluster, \(consequence)"
         }
-        if expectsCluster { return Bootstrap.belongsToCluster("this node") }
+        if let lastClusterReporter, now < lastClusterReporter.at + discoveryMilliseconds {
+            return "\(lastClusterReporter.name) knows of an existing cluster, \(consequence)"
+        }
+        if expectsCluster { return Bootstrap.existingClusterMessage("this node") }
         return isAllowed ? nil : Bootstrap.forbiddenMessage
     }
 
-    var error: ControllerError {
-        guard !missing.isEmpty else { return .notActive }
+    var notCreatedError: ControllerError {
+        guard !missingNodes.isEmpty else { return .notActive }
         return ControllerError(
             .notActive,
-            "A new cluster is created when all configured nodes are running. Start \(missing.joined(separator: ", ")).")
+            "A new cluster is created when all configured nodes are running. Start \(missingNodes.joined(separator: ", "))."
+        )
     }
 
     mutating func recordHeartbeat(_ heartbeat: Heartbeat, now: Int) {
         if heartbeat.mapEpoch > 0 {
-            member = (heartbeat.name, now)
-            end()
+            lastExistingMember = (heartbeat.name, now)
+            ruleOutCreation()
         }
         // A report from another node only postpones cluster creation. The reported cluster may be nothing more than a
         // first map that the founder created and then lost in a crash.
-        if heartbeat.hasDetectedCluster == true, isCandidate {
-            (witness, earliestCreation) = ((heartbeat.name, now), now + discoveryMilliseconds)
+        if heartbeat.hasDetectedCluster == true, isEligibleFounder {
+            (lastClusterReporter, earliestCreationAt) = ((heartbeat.name, now), now + discoveryMilliseconds)
         }
-        guard missing.contains(heartbeat.name) else { return }
-        missing.removeAll { $0 == heartbeat.name }
-        earliestCreation = now + discoveryMilliseconds
+        guard missingNodes.contains(heartbeat.name) else { return }
+        missingNodes.removeAll { $0 == heartbeat.name }
+        earliestCreationAt = now + discoveryMilliseconds
     }
 
-    mutating func end() { isCandidate = false }
+    mutating func ruleOutCreation() { isEligibleFounder = false }
 }

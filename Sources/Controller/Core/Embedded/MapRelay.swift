@@ -15,13 +15,13 @@ enum MapRelay {
         // lacks.
         let isSameDirectory = node.incarnation == heartbeat.incarnation && node.boot <= heartbeat.boot
         guard isSameDirectory || heartbeat.pendingFence == map.epoch else { return nil }
-        var reply = hold(heartbeat)
+        var reply = noOpReply(heartbeat)
         reply.map = map
         return reply
     }
 
     /// A reply that changes nothing, but makes the node keep sending its heartbeats to this process.
-    static func hold(_ heartbeat: Heartbeat) -> HeartbeatReply {
+    static func noOpReply(_ heartbeat: Heartbeat) -> HeartbeatReply {
         var reply = HeartbeatReply(
             verdict: .welcome, cluster: heartbeat.cluster, node: heartbeat.node, nextMilliseconds: retryMilliseconds)
         reply.isRelay = true

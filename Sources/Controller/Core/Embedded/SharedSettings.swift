@@ -5,6 +5,7 @@ package import KVProtocols
 struct SharedSettings: Hashable, Sendable, Codable {
     private let policy: ReplicationPolicy
     private var nodes: [String]
+    /// The heartbeat interval. This and the next two durations are in milliseconds.
     private let heartbeat: Int
     private let failAfter: Int
     private let replaceAfter: Int
@@ -30,7 +31,7 @@ struct SharedSettings: Hashable, Sendable, Codable {
     static func reported(in view: ClusterView) -> SharedSettings? {
         let stored = view.state.settings?.checksum
         for member in view.state.members {
-            guard let report = view.reports[member.id], report.settingsChecksum != stored, let new = decoded(report)
+            guard let report = view.heartbeats[member.id], report.settingsChecksum != stored, let new = decoded(report)
             else { continue }
             let numbers = [new.heartbeat, new.failAfter, new.replaceAfter, new.movesInFlight, new.movesPerNode]
             if numbers.allSatisfy({ 0...86_400_000 ~= $0 }) { return new }
@@ -57,7 +58,7 @@ struct SharedSettings: Hashable, Sendable, Codable {
 
     /// Whether the settings in the configuration file of the heartbeat's sender differ from `self`. The comparison of
     /// the node lists ignores invited, admitted and removed nodes.
-    func differ(from report: Heartbeat, _ view: ClusterView) -> Bool {
+    func differs(from report: Heartbeat, _ view: ClusterView) -> Bool {
         guard report.settingsChecksum ?? checksum != checksum else { return false }
         // A node with a control port sends its full settings within seconds, so a difference in the checksum alone is
         // not reported for such a node.
@@ -78,8 +79,8 @@ struct SharedSettings: Hashable, Sendable, Codable {
     }
 
     /// Whether every node that has a configuration file reports these settings.
-    func isUnanimous(_ view: ClusterView) -> Bool {
-        let reports = view.state.members.map { view.reports[$0.id] }
+    func isReportedByAllNodes(_ view: ClusterView) -> Bool {
+        let reports = view.state.members.map { view.heartbeats[$0.id] }
         return reports.allSatisfy { $0 != nil } && Set(reports.compactMap { $0?.settingsChecksum }) == [checksum]
     }
 }
@@ -90,7 +91,7 @@ extension ControllerSettings {
     package var checksum: UInt32 { SharedSettings(self).checksum }
 
     /// The shared settings as JSON, for `Heartbeat.settings`.
-    package func sharedText() throws(StorageError) -> String {
+    package func sharedSettingsJSON() throws(StorageError) -> String {
         String(decoding: try StateCoding.encode(SharedSettings(self)), as: UTF8.self)
     }
 }

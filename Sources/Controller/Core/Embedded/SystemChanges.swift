@@ -6,7 +6,7 @@ import Logging
 /// Creates the system partition, which stores an embedded controller's state. Also commits changes to that partition's
 /// membership and to the `SharedSettings`.
 struct SystemChanges {
-    static let retired = ControllerError(
+    static let retiredError = ControllerError(
         .notActive, "This controller is retired. Send the request to the control address of any node.")
 
     let store: StateStore
@@ -20,11 +20,11 @@ struct SystemChanges {
         let planner = SystemPlanner(
             nodes: (staying.isEmpty ? hosts : staying).map { host in
                 var node = MovePlanner.Node(id: host.id, zone: host.zone)
-                node.excludesSiblings = view.isolatesZones
+                node.isZoneIsolated = view.isolatesZones
                 return node
             })
         guard map.level >= ClusterLevel.embeddedController,
-            let system = planner.initial(recovery: isRecovery ? map.epoch : nil)
+            let system = planner.initialMembership(recovery: isRecovery ? map.epoch : nil)
         else {
             throw ControllerError(
                 .conflict, "No node can run the controller. Start the nodes with this release and control_listen.")
@@ -32,32 +32,41 @@ struct SystemChanges {
         return try Seed(store, settings: view.settings).attached(to: map, system: system)
     }
 
+    /// Retires a separate controller: commits a map that creates a system partition with this controller's state, so
+    /// that the nodes elect an embedded controller.
     func retire() throws(ControllerError) {
         let map = try view.currentMap()
         guard map.system == nil else { return }
         guard map.level >= ClusterLevel.embeddedController else {
             throw ControllerError(.conflict, "Cannot retire the controller during an upgrade. Run kv upgrade finish.")
         }
-        try require("control_listen is not set on", "Set it and restart each node") { $0.controlAddress != nil }
-        try require("these nodes are down or unresponsive:", "Start or remove them") {
-            view.reports[$0.id] != nil && view.detector.isLive($0.id) && !view.isUnresponsive($0.id)
+        try requireOfAllMembers("control_listen is not set on", "Set it and restart each node") {
+            $0.controlAddress != nil
+        }
+        try requireOfAllMembers("these nodes are down or unresponsive:", "Start or remove them") {
+            view.heartbeats[$0.id] != nil && view.detector.isLive($0.id) && !view.isUnresponsive($0.id)
         }
         let seeded = try seedMap(on: view.state.members.map(\.name))
         try store.commit { _, map in map = seeded }
         store.events.logger.notice("controller retired: the nodes now elect the controller")
     }
 
+    /// Starts or finishes a move of the system partition's replicas, if one is needed.
     func planMove(_ input: MovePlanner.Input) {
         guard let current = view.clusterMap?.system, !store.isReadOnly,
-            let leader = view.reports.values.compactMap(\.system).max(by: { $0.ballot < $1.ballot })
+            let leader = view.heartbeats.values.compactMap(\.system).max(by: { $0.ballot < $1.ballot })
         else { return }
         let hosts = Set(view.state.members.filter { $0.controlAddress != nil }.map(\.id))
         let nodes = input.nodes.filter { hosts.contains($0.id) }.map { node in
             var node = node
-            if node.condition == .up, !isReady(node.id, leader: leader.ballot.node) { node.condition = .suspect }
+            if node.condition == .up, !canBecomeReplica(node.id, leader: leader.ballot.node) {
+                node.condition = .suspect
+            }
             return node
         }
-        guard let next = SystemPlanner(nodes: nodes).step(from: current, leader: leader, isHalted: input.isHalted)
+        guard
+            let next = SystemPlanner(nodes: nodes).nextMembership(
+                from: current, leader: leader, isHalted: input.isHalted)
         else { return }
         do {
             try store.commit { _, map in map?.system = next }
@@ -71,19 +80,24 @@ struct SystemChanges {
 
     /// Stores the settings if all configuration files agree on them. Returns whether the stored settings changed.
     func adopt(_ settings: SharedSettings) throws(ControllerError) -> Bool {
-        guard settings != store.state.settings, !store.isReadOnly, settings.isUnanimous(view) else { return false }
+        guard settings != store.state.settings, !store.isReadOnly, settings.isReportedByAllNodes(view) else {
+            return false
+        }
         try store.commit { state, _ in state.settings = settings }
         return true
     }
 
     /// Whether the node could vote as a new replica. A new replica that cannot vote could leave the cluster without a
     /// controller.
-    private func isReady(_ node: NodeID, leader: NodeID) -> Bool {
-        guard let report = view.reports[node], report.mapEpoch > 0, report.isStopping != true else { return false }
-        return report.unreachable?.contains(leader) != true && view.reports[leader]?.unreachable?.contains(node) != true
+    private func canBecomeReplica(_ node: NodeID, leader: NodeID) -> Bool {
+        guard let report = view.heartbeats[node], report.mapEpoch > 0, report.isStopping != true else { return false }
+        return report.unreachable?.contains(leader) != true
+            && view.heartbeats[leader]?.unreachable?.contains(node) != true
     }
 
-    private func require(_ cause: String, _ fix: String, _ holds: (NodeRecord) -> Bool) throws(ControllerError) {
+    private func requireOfAllMembers(_ cause: String, _ fix: String, _ holds: (NodeRecord) -> Bool)
+        throws(ControllerError)
+    {
         let names = view.orderedMembers.filter { !holds($0) }.map(\.name)
         guard !names.isEmpty else { return }
         throw ControllerError(

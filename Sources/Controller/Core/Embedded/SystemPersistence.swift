@@ -7,29 +7,31 @@ import KVProtocols
 /// read. Two controllers can therefore never both commit a successor of the same map. After any failure, this object is
 /// *revoked*: it rejects all further writes.
 final class SystemPersistence: StatePersistence {
+    /// The content of the main record: the controller's state and the cluster map.
     struct Head: Codable, Equatable {
         var state: ControllerState
         var map: ClusterMap
     }
 
+    /// The highest durable position in a node's journal.
     private struct Position: Codable {
         var node: NodeID
         var durable: UInt64
     }
 
-    static let headRecord = 0
-    private static let positionsRecord = 1
-    private static let eventRecords = 2..<2 + Int(EventLog.segments)
+    static let headRecordNumber = 0
+    private static let positionsRecordNumber = 1
+    private static let eventRecordNumbers = 2..<2 + Int(EventLog.segmentCount)
     /// The number of entries by which a node's journal position may advance without being saved. Saving the positions
     /// itself appends three entries to the journals, and a few more when peers persist the positions that they announce
     /// to each other (their marks). Without a tolerance, an idle cluster would therefore never stop writing.
     private static let positionTolerance: UInt64 = 8
 
-    private(set) var revocation: ControllerError?
+    private(set) var revocationError: ControllerError?
     private(set) var term: SystemStatus.Term
     private let system: any SystemPartition
     private var records: [Int: (value: [UInt8], version: Version)] = [:]
-    private var saved: Head?
+    private var savedHead: Head?
 
     init(_ system: any SystemPartition, term: SystemStatus.Term) {
         self.system = system
@@ -37,51 +39,51 @@ final class SystemPersistence: StatePersistence {
     }
 
     func load() throws(StorageError) -> StoredState {
-        for number in 0..<Self.eventRecords.upperBound { try read(number) }
+        for number in 0..<Self.eventRecordNumbers.upperBound { try read(number) }
         var head: Head
-        if let record = records[Self.headRecord], record.value != SystemRequest.emptyValue {
+        if let record = records[Self.headRecordNumber], record.value != SystemRequest.emptyValue {
             head = try StateCoding.decode(record.value)
         } else {
             head = try writeSeed()
         }
-        for position: Position in try list(Self.positionsRecord) {
+        for position: Position in try decodeList(Self.positionsRecordNumber) {
             guard let index = head.state.nodes.firstIndex(where: { $0.id == position.node }) else { continue }
             head.state.nodes[index].durable = max(head.state.nodes[index].durable, position.durable)
         }
         var events: [ClusterEvent] = []
-        for number in Self.eventRecords { events += try list(number) as [ClusterEvent] }
-        saved = head
+        for number in Self.eventRecordNumbers { events += try decodeList(number) as [ClusterEvent] }
+        savedHead = head
         return StoredState(state: head.state, map: head.map, events: events)
     }
 
     /// Verifies with a majority that no other controller has written since this controller's last read or write.
     func confirm(in current: SystemStatus.Term) throws(StorageError) {
         // Values are compared instead of versions, because an election may rewrite a record under a new version.
-        for number in 0..<(current == term ? Self.headRecord + 1 : Self.eventRecords.upperBound) {
-            let known = records[number]?.value
+        for number in 0..<(current == term ? Self.headRecordNumber + 1 : Self.eventRecordNumbers.upperBound) {
+            let previousValue = records[number]?.value
             try read(number)
-            guard records[number]?.value == known else { throw revoke() }
+            guard records[number]?.value == previousValue else { throw revoke() }
         }
         term = current
     }
 
     func save(_ state: ControllerState, map: ClusterMap?) throws(StorageError) {
-        guard revocation == nil, let saved else { throw revoke() }
-        let head = Head(state: state, map: map ?? saved.map)
-        if map != nil || Self.withoutPositions(state) != Self.withoutPositions(saved.state) {
-            try write(head, to: Self.headRecord)
-        } else if zip(state.nodes, saved.state.nodes).contains(where: Self.hasAdvanced) {
-            try write(state.nodes.map { Position(node: $0.id, durable: $0.durable) }, to: Self.positionsRecord)
+        guard revocationError == nil, let savedHead else { throw revoke() }
+        let head = Head(state: state, map: map ?? savedHead.map)
+        if map != nil || Self.withoutPositions(state) != Self.withoutPositions(savedHead.state) {
+            try write(head, to: Self.headRecordNumber)
+        } else if zip(state.nodes, savedHead.state.nodes).contains(where: Self.hasAdvanced) {
+            try write(state.nodes.map { Position(node: $0.id, durable: $0.durable) }, to: Self.positionsRecordNumber)
         } else {
             // There is nothing to write, but the state must still be confirmed as current: a request that changed
             // nothing in a stale state might have changed the current state.
             return try confirm(in: term)
         }
-        self.saved = head
+        self.savedHead = head
     }
 
     func save(_ log: EventLog) throws(StorageError) {
-        for segment in log.dirty.sorted() { try save(segment, of: log) }
+        for segment in log.dirtySegments.sorted() { try save(segment, of: log) }
     }
 
     /// Stores nothing, and revokes this object: a recovered state seeds a new system partition, and the old partition
@@ -90,12 +92,12 @@ final class SystemPersistence: StatePersistence {
 
     @discardableResult
     func revoke(_ error: ControllerError = .notActive) -> StorageError {
-        revocation = error
+        revocationError = error
         return StorageError(.closed, error.message)
     }
 
     private func save(_ segment: UInt64, of log: EventLog) throws(StorageError) {
-        try write(log.events(inSegment: segment), to: Self.eventRecords.lowerBound + Int(segment))
+        try write(log.events(inSegment: segment), to: Self.eventRecordNumbers.lowerBound + Int(segment))
     }
 
     /// Writes the map's seed as the partition's first content. A seed is valid only for the membership that it was
@@ -108,17 +110,17 @@ final class SystemPersistence: StatePersistence {
         for segment in Set(seed.events.map { EventLog.segment(of: $0.id) }).sorted() { try save(segment, of: log) }
         (map.seed, map.epoch) = (nil, map.epoch + 1)
         let head = Head(state: seed.state, map: map)
-        try write(head, to: Self.headRecord)
+        try write(head, to: Self.headRecordNumber)
         return head
     }
 
-    private func list<Element: Decodable>(_ number: Int) throws(StorageError) -> [Element] {
+    private func decodeList<Element: Decodable>(_ number: Int) throws(StorageError) -> [Element] {
         guard let record = records[number] else { return [] }
         return try StateCoding.decode(record.value)
     }
 
     private func read(_ number: Int) throws(StorageError) {
-        guard revocation == nil else { throw revoke() }
+        guard revocationError == nil else { throw revoke() }
         switch system.run(.read(number)) {
         case .value(let value, let version): records[number] = (value, version)
         case .absent: records[number] = nil
@@ -127,13 +129,13 @@ final class SystemPersistence: StatePersistence {
     }
 
     private func write(_ content: some Encodable, to number: Int) throws(StorageError) {
-        guard revocation == nil else { throw revoke() }
+        guard revocationError == nil else { throw revoke() }
         let value = try StateCoding.encode(content)
         guard value.count <= SystemRequest.maximumValueLength else {
             throw StorageError(.invalid, "it exceeds the limit of \(SystemRequest.maximumValueLength) bytes")
         }
         switch system.run(
-            records[number].map { .swap(number, value, $0.version) } ?? .create(number, value, term.ballot))
+            records[number].map { .compareAndSwap(number, value, $0.version) } ?? .create(number, value, term.ballot))
         {
         case .written(let version): records[number] = (value, version)
         case .rejected: throw revoke()

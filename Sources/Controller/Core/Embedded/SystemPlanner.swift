@@ -11,13 +11,13 @@ struct SystemPlanner {
     let nodes: [MovePlanner.Node]
 
     /// The number of replicas if `hosts` nodes can each hold one.
-    static func size(for hosts: Int) -> Int { hosts >= 5 ? 5 : hosts >= 3 ? 3 : 1 }
+    static func replicaCount(for hosts: Int) -> Int { hosts >= 5 ? 5 : hosts >= 3 ? 3 : 1 }
 
     /// The membership of a new system partition; `nil` if no node can hold a replica.
     /// - Parameter recovery: the epoch of the recovery that creates the partition, if any. All replicas then start
     ///   empty, with ballots above that epoch.
-    func initial(recovery: UInt64? = nil) -> Membership? {
-        let members = target(from: [])
+    func initialMembership(recovery: UInt64? = nil) -> Membership? {
+        let members = targetMembers(from: [])
         guard !members.isEmpty else { return nil }
         guard let epoch = recovery else { return Membership(initial: members, quorum: Self.majority(of: members)) }
         return Membership(
@@ -26,60 +26,61 @@ struct SystemPlanner {
             previousQuorum: .recovery)
     }
 
-    func step(from current: Membership, leader: Heartbeat.Leading, isHalted: Bool) -> Membership? {
+    /// The membership that starts or finishes a move; `nil` if the membership should not change now.
+    func nextMembership(from current: Membership, leader: Heartbeat.Leading, isHalted: Bool) -> Membership? {
         guard leader.epoch == current.epoch, leader.synced else { return nil }
         if current.isJoint { return current.finishingMove() }
         // The leader comes first, so that a shrinking partition keeps its controller.
         let isLeader = { (node: NodeID) in node == leader.ballot.node }
-        let members = target(from: current.members.filter(isLeader) + current.members.filter { !isLeader($0) })
+        let members = targetMembers(from: current.members.filter(isLeader) + current.members.filter { !isLeader($0) })
         guard !isHalted, !members.isEmpty, Set(members) != Set(current.members),
             members.count(where: isLive) > members.count / 2
         else { return nil }
         return current.moving(to: members, quorum: Self.majority(of: members))
     }
 
-    private func target(from current: [NodeID]) -> [NodeID] {
+    private func targetMembers(from current: [NodeID]) -> [NodeID] {
         let usable = nodes.filter { !$0.isDraining && $0.condition != .lost }
         let kept = Self.onePerZone(current.compactMap { id in usable.first { $0.id == id } })
-        var pool = Self.onePerZone(kept + usable.filter { $0.condition == .up && !current.contains($0.id) })
+        var candidates = Self.onePerZone(kept + usable.filter { $0.condition == .up && !current.contains($0.id) })
         // A failed replica stays if no node can replace it, because shrinking to one replica would create a single
         // point of failure.
         let leaving: [MovePlanner.Node] = current.filter { id in !kept.contains { $0.id == id } }.map { id in
             nodes.first { $0.id == id } ?? MovePlanner.Node(id: id)
         }
-        let fillers: [NodeID] =
+        let fallbackMembers: [NodeID] =
             Self.onePerZone(nodes.filter { !$0.isDraining }).count < 3
-            ? [] : Self.onePerZone(pool + leaving).dropFirst(pool.count).map(\.id)
-        let size = Self.size(for: max(pool.count, min(3, pool.count + fillers.count)))
+            ? [] : Self.onePerZone(candidates + leaving).dropFirst(candidates.count).map(\.id)
+        let size = Self.replicaCount(for: max(candidates.count, min(3, candidates.count + fallbackMembers.count)))
         var chosen: [MovePlanner.Node] = []
         func cost(_ index: Int) -> (Int, Int, Int, Int) {
-            let node = pool[index]
-            return (Self.overlap(node, chosen), current.contains(node.id) ? 0 : 1, isLive(node.id) ? 0 : 1, index)
+            let node = candidates[index]
+            return (Self.zoneOverlap(node, chosen), current.contains(node.id) ? 0 : 1, isLive(node.id) ? 0 : 1, index)
         }
-        while chosen.count < size, let best = pool.indices.min(by: { cost($0) < cost($1) }) {
-            chosen.append(pool.remove(at: best))
+        while chosen.count < size, let best = candidates.indices.min(by: { cost($0) < cost($1) }) {
+            chosen.append(candidates.remove(at: best))
         }
-        if kept.count == size, Self.crowding(kept) <= Self.crowding(chosen) { return kept.map(\.id) }
-        return chosen.map(\.id) + fillers.prefix(size - chosen.count)
+        if kept.count == size, Self.totalZoneOverlap(kept) <= Self.totalZoneOverlap(chosen) { return kept.map(\.id) }
+        return chosen.map(\.id) + fallbackMembers.prefix(size - chosen.count)
     }
 
     /// With `isolate_zones`, the first node of each zone; otherwise all nodes.
     private static func onePerZone(_ nodes: [MovePlanner.Node]) -> [MovePlanner.Node] {
         var zones: Set<String> = []
-        return nodes.filter { !$0.excludesSiblings || $0.zone.isEmpty || zones.insert($0.zone).inserted }
+        return nodes.filter { !$0.isZoneIsolated || $0.zone.isEmpty || zones.insert($0.zone).inserted }
     }
 
     private func isLive(_ id: NodeID) -> Bool { nodes.contains { $0.id == id && $0.condition.isLive } }
 
     /// How many zone levels, such as `rack2` and `rack2/m7`, the node shares with the nodes in `others`.
-    private static func overlap(_ node: MovePlanner.Node, _ others: some Sequence<MovePlanner.Node>) -> Int {
+    private static func zoneOverlap(_ node: MovePlanner.Node, _ others: some Sequence<MovePlanner.Node>) -> Int {
         others.reduce(0) { sum, other in
             sum + zip(node.zone.split(separator: "/"), other.zone.split(separator: "/")).prefix { $0 == $1 }.count
         }
     }
 
-    private static func crowding(_ set: [MovePlanner.Node]) -> Int {
-        set.indices.reduce(0) { $0 + overlap(set[$1], set[..<$1]) }
+    private static func totalZoneOverlap(_ set: [MovePlanner.Node]) -> Int {
+        set.indices.reduce(0) { $0 + zoneOverlap(set[$1], set[..<$1]) }
     }
 
     private static func majority(of members: [NodeID]) -> Quorum {

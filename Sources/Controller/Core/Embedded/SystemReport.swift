@@ -17,8 +17,8 @@ struct SystemReport {
 
     func notes() -> [String] {
         guard let stored = view.state.settings else { return [] }
-        let names: [String] = view.state.members.compactMap { view.reports[$0.id] }
-            .filter { stored.differ(from: $0, view) }.map(\.name)
+        let names: [String] = view.state.members.compactMap { view.heartbeats[$0.id] }
+            .filter { stored.differs(from: $0, view) }.map(\.name)
         guard !names.isEmpty else { return [] }
         return [
             "The cluster settings or node list in the configuration of \(names.joined(separator: ", ")) differ from "
@@ -32,14 +32,15 @@ struct SystemReport {
     func isMoving(_ history: HealthHistory) -> Bool {
         guard view.settings.mode != .standIn, let map = view.clusterMap, let system = map.system else { return false }
         let epoch: UInt64 = history.epoch(ofSystemIn: map)
-        if system.isJoint || system.members.contains(where: { canVote($0) && view.reports[$0]?.mapEpoch ?? 0 < epoch })
+        if system.isJoint
+            || system.members.contains(where: { canVote($0) && view.heartbeats[$0]?.mapEpoch ?? 0 < epoch })
         {
             return true
         }
         let hosts: [NodeRecord] = view.state.members.filter {
             $0.controlAddress != nil && !$0.isDraining && canVote($0.id) && !view.isDegraded($0.id)
         }
-        return system.members.count < SystemPlanner.size(for: view.capacity(of: hosts))
+        return system.members.count < SystemPlanner.replicaCount(for: view.maximumReplicasPerPartition(on: hosts))
     }
 
     /// The reason why the system partition needs the node; `nil` if a majority of working replicas remains without the
@@ -59,6 +60,6 @@ struct SystemReport {
     }
 
     private func canVote(_ node: NodeID) -> Bool {
-        view.reports[node] != nil && view.detector.isLive(node) && !view.isUnresponsive(node)
+        view.heartbeats[node] != nil && view.detector.isLive(node) && !view.isUnresponsive(node)
     }
 }

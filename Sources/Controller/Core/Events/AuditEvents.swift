@@ -21,17 +21,18 @@ struct AuditEvents {
         guard let map = store.clusterMap, !store.isRetired else { return false }
         let record = record.truncated
         // A node resends its records if a reply is lost.
-        let isKnown = store.events.eventLog.events.contains { $0.audit?.id == record.id }
-        guard map.level >= ClusterLevel.auditEvents, !isKnown else { return true }
+        let isDuplicate = store.events.eventLog.events.contains { $0.audit?.id == record.id }
+        guard map.level >= ClusterLevel.auditEvents, !isDuplicate else { return true }
         var audit = ClusterEvent.Audit(
             id: record.id,
-            time: ControllerClock.text(ofWall: Int(min(record.timeMs, CounterRange.maximumUnixSeconds * 1_000))),
+            time: ControllerClock.iso8601Text(
+                ofWallMilliseconds: Int(min(record.timeMs, CounterRange.maximumUnixSeconds * 1_000))),
             action: record.action, client: record.client, outcome: record.outcome)
         (audit.target, audit.token, audit.via) = (record.target.isEmpty ? nil : record.target, record.token, record.via)
         store.events.append(audit, Self.message(of: record))
         if let lost = store.state.lost, let event = store.events.eventLog.events.last {
-            let rest: LostPartitions? = RestoreReport.remainder(of: lost, after: event)
-            if rest != lost { store.commitLater { $0.lost = rest } }
+            let stillLost: LostPartitions? = RestoreReport.remainder(of: lost, after: event)
+            if stillLost != lost { store.updateAndSaveLater { $0.lost = stillLost } }
         }
         return true
     }

@@ -11,11 +11,11 @@ struct EventLog {
     static let segmentLength: UInt64 = 100
     /// The number of segments, which is part of the stored format. A segment holds all events whose IDs `segment(of:)`
     /// maps to it.
-    static let segments: UInt64 = 11
+    static let segmentCount: UInt64 = 11
 
     private(set) var events: [ClusterEvent] = []
     /// The segments with unsaved changes.
-    private(set) var dirty: Set<UInt64> = []
+    private(set) var dirtySegments: Set<UInt64> = []
     private var nextID: UInt64 = 1
 
     init() {}
@@ -39,7 +39,8 @@ struct EventLog {
         audit: ClusterEvent.Audit? = nil, wall: Int
     ) -> ClusterEvent {
         var event = ClusterEvent(
-            id: nextID, time: ControllerClock.text(ofWall: wall), kind: kind, severity: severity, message: message,
+            id: nextID, time: ControllerClock.iso8601Text(ofWallMilliseconds: wall), kind: kind, severity: severity,
+            message: message,
             node: node, metrics: metrics)
         (event.code, event.audit) = (code, audit)
         nextID += 1
@@ -52,7 +53,7 @@ struct EventLog {
         {
             events.remove(at: oldest)
         }
-        dirty.insert(EventLog.segment(of: event.id))
+        dirtySegments.insert(EventLog.segment(of: event.id))
         return event
     }
 
@@ -65,14 +66,14 @@ struct EventLog {
         if let oldest = groups.max(by: { ($0.count, $1[0]) < ($1.count, $0[0]) })?.first { events.remove(at: oldest) }
     }
 
-    static func segment(of id: UInt64) -> UInt64 { id / segmentLength % segments }
+    static func segment(of id: UInt64) -> UInt64 { id / segmentLength % segmentCount }
 
     func events(inSegment segment: UInt64) -> [ClusterEvent] {
         events.filter { EventLog.segment(of: $0.id) == segment }
     }
 
     mutating func markStored(_ segments: Set<UInt64>) {
-        dirty.subtract(segments)
+        dirtySegments.subtract(segments)
     }
 
     /// Up to `limit` events with IDs above `after`, oldest first. Without `after`, the newest events.

@@ -28,7 +28,7 @@ final class EventRecorder {
         _ = eventLog.append(.audit, .info, message, node: nil, audit: audit, wall: clock.wall())
     }
 
-    func markStored() { eventLog.markStored(eventLog.dirty) }
+    func markStored() { eventLog.markStored(eventLog.dirtySegments) }
 
     private static func write(_ event: ClusterEvent, to logger: Logger) {
         let level: Logger.Level =

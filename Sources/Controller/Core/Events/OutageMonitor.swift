@@ -3,9 +3,10 @@ import KVPlacement
 
 /// Logs the start and the end of each period in which some partition has no quorum of working replicas.
 struct OutageMonitor {
+    /// The current outage, if any: when it began, and the highest number of unavailable partitions so far.
     private var outage: (since: Int, peak: Int)?
 
-    mutating func step(_ partitions: [ClusterHealth.Partition], now: Int, events: EventRecorder) {
+    mutating func update(_ partitions: [ClusterHealth.Partition], now: Int, events: EventRecorder) {
         let unavailable: Int = partitions.count { !$0.hasQuorum }
         if unavailable > 0 {
             if outage == nil, let effect = FailureReport.effect(on: partitions) {

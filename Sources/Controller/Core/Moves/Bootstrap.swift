@@ -9,23 +9,23 @@ struct Bootstrap {
         "No cluster is created, because cluster.allow_bootstrap is false. Restore the data directories, or run kv "
         + "bootstrap to create an empty cluster"
 
-    private var firstContact: Int?
+    private var firstContactAt: Int?
     private var isRequested = false
 
-    static func belongsToCluster(_ name: String) -> String {
+    static func existingClusterMessage(_ name: String) -> String {
         "The data directory of \(name) belongs to an existing cluster, so no new cluster is created. To create one "
             + "after a total loss, start every process with an empty directory"
     }
 
     /// The reason why no cluster is created, however many nodes are running; `nil` if there is none.
     func obstacle(_ view: ClusterView) -> String? {
-        if view.settings.expectsCluster { return Self.belongsToCluster("the controller") }
+        if view.settings.expectsCluster { return Self.existingClusterMessage("the controller") }
         // A node's report of an existing cluster prevents creation. With an embedded controller, `Founding` handles
         // these reports instead.
         if view.settings.mode == .separate,
-            let node = view.orderedMembers.first(where: { view.reports[$0.id]?.hasDetectedCluster == true })
+            let node = view.orderedMembers.first(where: { view.heartbeats[$0.id]?.hasDetectedCluster == true })
         {
-            return Self.belongsToCluster(node.name)
+            return Self.existingClusterMessage(node.name)
         }
         return view.settings.allowsBootstrap || isRequested ? nil : Self.forbiddenMessage
     }
@@ -34,50 +34,53 @@ struct Bootstrap {
     mutating func request(_ view: ClusterView, need: RecoveryNeed?) -> BootstrapProgress {
         let wasAllowed: Bool = view.settings.allowsBootstrap || isRequested
         isRequested = true
-        let waiting = "A new cluster is created when the configured nodes are running."
-        return BootstrapProgress(wasAllowed: wasAllowed, obstacle: need?.reason ?? obstacle(view) ?? waiting)
+        let waitingMessage = "A new cluster is created when the configured nodes are running."
+        return BootstrapProgress(wasAllowed: wasAllowed, obstacle: need?.reason ?? obstacle(view) ?? waitingMessage)
     }
 
-    mutating func noteContact(now: Int) { firstContact = firstContact ?? now }
+    mutating func noteContact(now: Int) { firstContactAt = firstContactAt ?? now }
 
     /// Creates the first map once all configured nodes are present. After `bootstrapWaitMilliseconds`, fewer nodes
     /// suffice if they can hold all replicas of a partition and are a majority of the configured nodes.
     func makeFirstMap(_ view: ClusterView, store: StateStore, now: Int) {
-        guard view.clusterMap == nil, let firstContact, !store.isReadOnly, obstacle(view) == nil else { return }
+        guard view.clusterMap == nil, let firstContactAt, !store.isReadOnly, obstacle(view) == nil else { return }
         let present = view.orderedMembers.filter { view.detector.isLive($0.id) && !$0.isDraining }
-        let isComplete = !view.settings.nodes.isEmpty && present.count >= view.settings.nodes.count
-        let policy = PolicyStatus(view: view).wantedPolicy
-        let needed =
+        let areAllPresent = !view.settings.nodes.isEmpty && present.count >= view.settings.nodes.count
+        let policy = PolicyStatus(view: view).desiredPolicy
+        let requiredCount =
             view.settings.nodes.isEmpty
             ? policy.replicas : max(min(policy.replicas, view.settings.nodes.count), view.settings.nodes.count / 2 + 1)
-        let waited = now - max(firstContact, view.startedAt) >= view.settings.bootstrapWaitMilliseconds
-        guard isComplete || waited && present.count >= needed && view.settings.mode != .founding else { return }
+        let hasWaitElapsed = now - max(firstContactAt, view.startedAt) >= view.settings.bootstrapWaitMilliseconds
+        guard areAllPresent || hasWaitElapsed && present.count >= requiredCount && view.settings.mode != .founding
+        else { return }
         // All present nodes must support the new cluster's level.
         let level = min(
-            ClusterLevel.newest, present.map { view.reports[$0.id]?.level ?? ClusterLevel.oldest }.min() ?? 0)
+            ClusterLevel.newest, present.map { view.heartbeats[$0.id]?.level ?? ClusterLevel.oldest }.min() ?? 0)
         let isolatesZones: Bool = view.settings.isolatesZones && level >= ClusterLevel.zoneIsolation
         // If all present nodes are in too few zones, such as on one machine, do not create a cluster whose partitions
         // would have too few replicas.
-        guard isComplete || !isolatesZones || ZoneIsolation.count(present.map(\.zone)) >= policy.replicas else {
+        guard areAllPresent || !isolatesZones || ZoneIsolation.distinctZoneCount(present.map(\.zone)) >= policy.replicas
+        else {
             return
         }
         let nodes = present.map { node in
-            PlacementNode(id: node.id, zone: node.zone, weight: node.weight ?? PlacementNode.standardWeight)
-                .excludingSiblings(isolatesZones)
+            PlacementNode(id: node.id, zone: node.zone, weight: node.weight ?? PlacementNode.defaultWeight)
+                .withZoneIsolation(isolatesZones)
         }
-        let sets = Assignment.initial(nodes: nodes, partitions: view.settings.partitions, replicas: policy.replicas)
+        let replicaSets = Assignment.initial(
+            nodes: nodes, partitions: view.settings.partitions, replicas: policy.replicas)
         let quorum = level >= ClusterLevel.quorums ? policy.quorum : nil
         do {
             try store.commit { state, map in
                 map = ClusterMap(
                     cluster: state.cluster, name: state.name, epoch: 1, policy: policy,
                     nodes: state.members.map(\.info).sorted { $0.id < $1.id },
-                    partitions: sets.map { Membership(initial: $0, quorum: quorum) }, level: level)
+                    partitions: replicaSets.map { Membership(initial: $0, quorum: quorum) }, level: level)
             }
             store.events.log(
                 .clusterCreated, .info,
                 "Created cluster \(view.state.name) with \(Wording.partitions(view.settings.partitions)) and "
-                    + "replication factor \(sets.first?.count ?? 0) on \(present.count) "
+                    + "replication factor \(replicaSets.first?.count ?? 0) on \(present.count) "
                     + "\(present.count == 1 ? "node" : "nodes")")
         } catch {
             store.events.logger.debug("cluster creation postponed", metadata: ["reason": "\(error)"])

@@ -43,10 +43,10 @@ struct ClusterChanges {
     /// Puts the desired replication policy into the cluster map, once the cluster level guarantees that every node
     /// takes quorum sizes from the partitions' memberships and not from its own configuration.
     func adoptPolicy() {
-        guard let map = store.clusterMap, map.level >= ClusterLevel.quorums, map.policy != status.wantedPolicy else {
+        guard let map = store.clusterMap, map.level >= ClusterLevel.quorums, map.policy != status.desiredPolicy else {
             return
         }
-        let policy = status.wantedPolicy
+        let policy = status.desiredPolicy
         do {
             try store.commit { _, map in map?.policy = policy }
         } catch {
@@ -59,11 +59,11 @@ struct ClusterChanges {
     func finishUpgrade() throws(ControllerError) {
         let map = try monitor.view.currentMap()
         guard map.level < ClusterLevel.newest else { return }
-        let old = UpgradeStatus(view: monitor.view).membersBelow(ClusterLevel.newest)
-        guard old.isEmpty else {
+        let outdatedNodes = UpgradeStatus(view: monitor.view).membersBelow(ClusterLevel.newest)
+        guard outdatedNodes.isEmpty else {
             throw ControllerError(
                 .conflict,
-                "Cannot finish the upgrade: \(old.joined(separator: ", ")) did not report the new release yet. "
+                "Cannot finish the upgrade: \(outdatedNodes.joined(separator: ", ")) did not report the new release yet. "
                     + "Upgrade each node, or remove it with kv remove NODE if it is permanently down.")
         }
         try store.commit { _, map in

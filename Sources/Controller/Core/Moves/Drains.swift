@@ -7,17 +7,17 @@ import Logging
 struct Drains {
     let store: StateStore
     let monitor: NodeMonitor
-    let tracker: WorkTracker
+    let tracker: MoveTaskTracker
 
     func drain(_ name: String) throws(ControllerError) {
         let node = try monitor.view.member(name)
         guard !node.isDraining else { return }
-        try Dispensability.require(.drain, node, monitor.view)
+        try Dispensability.requireDispensable(.drain, node, monitor.view)
         try setDraining(node, removing: false)
-        let held = tracker.beginDrain(of: node)
+        let replicaCount = tracker.beginDrain(of: node)
         store.events.log(
             .nodeDraining, .info, "Draining \(name): its replicas are moving to other nodes", node: name,
-            ClusterEvent.Metrics(partitions: held))
+            ClusterEvent.Metrics(partitions: replicaCount))
     }
 
     func undrain(_ name: String) throws(ControllerError) {
@@ -34,11 +34,14 @@ struct Drains {
         }
         // The node was reported as safe to stop, so it may have been stopped without the controller noticing yet.
         if node.isDrained { monitor.expectStop(of: node.id) }
-        let held = monitor.view.replicaCount(node.id)
+        let replicaCount = monitor.view.replicaCount(node.id)
         let work = store.state.work.first { $0.kind == .drain && $0.node == node.id }
-        let metrics = work.map { tracker.end($0, partitions: max(0, $0.partitions - held), now: monitor.view.now) }
+        let metrics = work.map {
+            tracker.end($0, partitions: max(0, $0.partitions - replicaCount), now: monitor.view.now)
+        }
         store.events.log(
-            .nodeUndrained, .info, "The drain of \(name) was cancelled. The node keeps \(Wording.partitions(held))",
+            .nodeUndrained, .info,
+            "The drain of \(name) was cancelled. The node keeps \(Wording.partitions(replicaCount))",
             node: name, metrics ?? ClusterEvent.Metrics(partitions: 0))
     }
 
@@ -53,18 +56,18 @@ struct Drains {
             return
         }
         if store.clusterMap.map({ $0.partitions.contains { $0.contains(node.id) } }) ?? true {
-            try Dispensability.require(.drain, node, monitor.view)
+            try Dispensability.requireDispensable(.drain, node, monitor.view)
         }
         try setDraining(node, removing: true, afterStop: afterStop)
-        let held = tracker.beginDrain(of: node)
+        let replicaCount = tracker.beginDrain(of: node)
         store.events.log(
             .nodeDraining, .info, "Draining \(name) before removing it from the cluster", node: name,
-            ClusterEvent.Metrics(partitions: held))
+            ClusterEvent.Metrics(partitions: replicaCount))
     }
 
     /// Handles a node's own request to leave. The node stays a member while it runs, so that it keeps serving its
     /// clients.
-    func depart(_ name: String) -> Departure {
+    func handleLeaveRequest(_ name: String) -> Departure {
         do throws(ControllerError) {
             try remove(name, afterStop: true)
             let node = try monitor.view.member(name)
@@ -77,6 +80,8 @@ struct Drains {
         }
     }
 
+    /// Removes a node that is not a member: a configured node that has never joined, or a node that a recovery has
+    /// dropped.
     private func removeAwaited(_ name: String) throws(ControllerError) {
         let id: NodeID = try NodeRegistry(store: store, monitor: monitor).reserveID()
         var record = NodeRecord(NodeInfo(id: id, name: name, address: "", peerAddress: "", incarnation: 0, boot: 0))
@@ -131,9 +136,10 @@ struct Drains {
         let metrics =
             work.map { tracker.end($0, partitions: $0.partitions, now: now) } ?? ClusterEvent.Metrics(partitions: 0)
         if !node.isDrained {
-            let took = metrics.durationMs.map { " after \(Wording.duration($0))" } ?? ""
+            let durationText = metrics.durationMs.map { " after \(Wording.duration($0))" } ?? ""
             store.events.log(
-                .nodeDrained, .info, "\(node.name) is drained\(took) and is safe to stop", node: node.name, metrics)
+                .nodeDrained, .info, "\(node.name) is drained\(durationText) and is safe to stop", node: node.name,
+                metrics)
         }
         guard removes else { return }
         monitor.forget(node.id)

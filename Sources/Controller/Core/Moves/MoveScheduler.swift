@@ -4,7 +4,7 @@ import Logging
 
 /// Runs the move planner and commits its steps.
 struct MoveScheduler {
-    var space = SpaceEstimator()
+    var spaceEstimator = SpaceEstimator()
     private var planner: MovePlanner
     /// The last input for which the planner returned no steps.
     private var idleInput: MovePlanner.Input?
@@ -17,12 +17,12 @@ struct MoveScheduler {
             repairs.contains { $0.includes(partition.element) }
         }
         planner = MovePlanner(
-            limit: settings.movesInFlight, limitPerNode: settings.movesPerNode,
-            repairing: Set(repairing?.map(\.offset) ?? []))
+            maximumMoves: settings.movesInFlight, maximumMovesPerNode: settings.movesPerNode,
+            repairingPartitions: Set(repairing?.map(\.offset) ?? []))
     }
 
     /// The number of partitions that should move but have not started yet.
-    var waiting: Int { planner.waiting }
+    var waitingMoveCount: Int { planner.waitingCount }
     var shortage: SpaceShortage { planner.shortage }
 
     func isIdle(_ input: MovePlanner.Input?) -> Bool { idleInput != nil && idleInput == input }
@@ -70,7 +70,7 @@ struct MoveScheduler {
             // Do not wait for the return of a node that is being removed.
             if record.isRemoving, !condition.isLive { condition = .lost }
             // After a restart of the controller a node counts as up only once it has sent a heartbeat.
-            if condition.isLive, view.reports[record.id] == nil { condition = .down }
+            if condition.isLive, view.heartbeats[record.id] == nil { condition = .down }
             // A degraded node, such as one with a full disk, keeps its replicas but receives no new ones, like a
             // suspect node.
             if condition == .up, view.isDegraded(record.id) { condition = .suspect }
@@ -79,26 +79,26 @@ struct MoveScheduler {
             if condition == .up, view.detector.expectsStop(of: record.id) { condition = .suspect }
             var node = MovePlanner.Node(
                 id: record.id, zone: record.zone, condition: condition,
-                isSettled: view.detector.isSettled(record.id, now: now), isDraining: record.isDraining,
-                weight: record.weight ?? PlacementNode.standardWeight)
-            node.excludesSiblings = view.isolatesZones
+                isStable: view.detector.isStable(record.id, now: now), isDraining: record.isDraining,
+                weight: record.weight ?? PlacementNode.defaultWeight)
+            node.isZoneIsolated = view.isolatesZones
             return node
         }
         var input = MovePlanner.Input(
             partitions: map.partitions, nodes: nodes, policy: map.policy,
             leaders: view.leaders().map { $0?.forPlacement },
             isHalted: isHalted, quorum: map.level >= ClusterLevel.quorums ? map.policy.quorum : nil,
-            yielding: yielding)
-        input.quarantined = Self.quarantinedReplicas(in: map, view)
-        input.space = space.budget(view)
-        input.outOfSpace = space.outOfSpace
+            yieldingNodes: yielding)
+        input.quarantinedNodes = Self.quarantinedReplicas(in: map, view)
+        input.space = spaceEstimator.budget(view)
+        input.outOfSpaceNodes = spaceEstimator.outOfSpaceNodes
         return input
     }
 
     /// The nodes whose replica is quarantined as corrupt and is to be rebuilt, by partition.
     private static func quarantinedReplicas(in map: ClusterMap, _ view: ClusterView) -> [Int: Set<NodeID>] {
         var replicas: [Int: Set<NodeID>] = [:]
-        for (node, report) in view.reports {
+        for (node, report) in view.heartbeats {
             // A node that is about to discard its whole backend waits until no partition is moving, so start no new
             // moves for it.
             let isDiscarding = report.conditions?.contains { $0.code == .backendCorrupt } == true
@@ -113,7 +113,7 @@ struct MoveScheduler {
     /// Whether the heartbeat's sender, as the leader of a moving partition, reports that all new members have every
     /// record. The move's next step is then sent in the reply to this heartbeat, without waiting for the next tick.
     /// O(partitions that the node leads).
-    static func endsMove(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
+    static func reportsMoveComplete(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
         guard let partitions = view.clusterMap?.partitions else { return false }
         return heartbeat.leading.contains { leading in
             let index = Int(leading.partition.rawValue)

@@ -11,8 +11,9 @@ struct SpaceEstimator {
         let epoch: UInt64
         /// The bytes that each new member had available at its first report during the move.
         var available: [NodeID: UInt64] = [:]
+        /// Since when a new member has reported that it has no space left.
         var exhaustedAt: Int?
-        var outOfSpace: Set<NodeID>?
+        var outOfSpaceNodes: Set<NodeID>?
     }
 
     /// How long a node's report can lag, or a flush can take to free space, in milliseconds.
@@ -20,7 +21,7 @@ struct SpaceEstimator {
     /// How long raised estimates last. They expire because a move may have run out of space for a reason other than a
     /// low estimate.
     private static let estimateLifetimeMilliseconds: Int = 3_600_000
-    private static let maximumSize: Double = 0x1p50
+    private static let maximumSizeBytes: Double = 0x1p50
 
     private var moves: [Int: Move] = [:]
     /// The replicas that have just arrived on a node, and that the node's reports may not include yet. `available` is
@@ -29,10 +30,10 @@ struct SpaceEstimator {
     /// The raised size estimates, by partition. They are multiples of the average partition size, so that an estimate
     /// shrinks when keys are deleted.
     private var sizeFactors: [Int: Double] = [:]
-    private var raisedAt: Int = 0
+    private var estimateRaisedAt: Int = 0
 
-    /// The new members that have run out of space during a move, by partition. See `MovePlanner.Input.outOfSpace`.
-    var outOfSpace: [Int: Set<NodeID>] { moves.compactMapValues(\.outOfSpace) }
+    /// The new members that have run out of space during a move, by partition. See `MovePlanner.Input.outOfSpaceNodes`.
+    var outOfSpaceNodes: [Int: Set<NodeID>] { moves.compactMapValues(\.outOfSpaceNodes) }
 
     /// Updates the tracked moves and the estimates from the nodes' reports. Call it before each plan.
     mutating func observe(_ view: ClusterView) {
@@ -45,34 +46,35 @@ struct SpaceEstimator {
         for index in partitions.indices where partitions[index].isJoint {
             var move: Move = moves[index] ?? Move(epoch: partitions[index].epoch)
             // After a restart or a recovery, the controller has the move in its map before it has the nodes' reports.
-            for node in partitions[index].newcomers where move.available[node] == nil {
-                move.available[node] = view.reports[node]?.bytesForMoves
+            for node in partitions[index].addedMembers where move.available[node] == nil {
+                move.available[node] = view.heartbeats[node]?.bytesForMoves
             }
             moves[index] = move
         }
-        if moves.isEmpty, view.now - raisedAt >= Self.estimateLifetimeMilliseconds { sizeFactors = [:] }
-        for (index, move) in moves where move.outOfSpace == nil {
-            let exhausted: [NodeID] = move.available.keys.filter {
-                view.reports[$0]?.bytesForMoves == 0 || view.reports[$0]?.isFull == true
+        if moves.isEmpty, view.now - estimateRaisedAt >= Self.estimateLifetimeMilliseconds { sizeFactors = [:] }
+        for (index, move) in moves where move.outOfSpaceNodes == nil {
+            let exhaustedNodes: [NodeID] = move.available.keys.filter {
+                view.heartbeats[$0]?.bytesForMoves == 0 || view.heartbeats[$0]?.isFull == true
             }
             let since: Int = move.exhaustedAt ?? view.now
-            moves[index]?.exhaustedAt = exhausted.isEmpty ? nil : since
+            moves[index]?.exhaustedAt = exhaustedNodes.isEmpty ? nil : since
             // Wait for the report lag, unless the member's disk is full: the planner would then finish the move without
             // that member.
-            guard let node = exhausted.min(),
-                view.now - since >= Self.reportLagMilliseconds || view.reports[node]?.isFull == true
+            guard let node = exhaustedNodes.min(),
+                view.now - since >= Self.reportLagMilliseconds || view.heartbeats[node]?.isFull == true
             else { continue }
-            moves[index]?.outOfSpace = Set(exhausted)
+            moves[index]?.outOfSpaceNodes = Set(exhaustedNodes)
             // A recovery starts its moves without an estimate, so a low estimate was not the cause.
             guard partitions[index].previousQuorum != .recovery else { continue }
-            raisedAt = view.now
+            estimateRaisedAt = view.now
             let factor: Double = sizeFactors[index] ?? 1
-            let share: Double =
+            let bytesPerMove: Double =
                 Double(move.available[node] ?? 0) / Double(moves.values.count { $0.available[node] != nil })
             // Another process may have used the space, so the estimate is capped: no partition is larger than all the
             // data of a node that holds it.
-            let limit: Int = partitions[index].previous?.map(view.replicaCount).max() ?? 1
-            sizeFactors[index] = max(2 * factor, min(1.25 * share / max(1, averages(view)[index]), Double(limit)))
+            let maximumFactor: Int = partitions[index].previous?.map(view.replicaCount).max() ?? 1
+            sizeFactors[index] = max(
+                2 * factor, min(1.25 * bytesPerMove / max(1, averageReplicaSizes(view)[index]), Double(maximumFactor)))
         }
     }
 
@@ -80,35 +82,35 @@ struct SpaceEstimator {
     /// all data, and otherwise O(partitions).
     func budget(_ view: ClusterView) -> SpaceBudget {
         let total: Double =
-            view.reports.values.reduce(0) { $0 + Double($1.bytesOnDisk) } * (sizeFactors.values.max() ?? 1)
+            view.heartbeats.values.reduce(0) { $0 + Double($1.bytesOnDisk) } * (sizeFactors.values.max() ?? 1)
         var available: [NodeID: UInt64] = [:]
-        for (node, report) in view.reports {
+        for (node, report) in view.heartbeats {
             if let bytes = report.bytesForMoves, Double(bytes) <= total { available[node] = Self.rounded(bytes) }
         }
         guard !available.isEmpty else { return .unlimited }
         // The extra 10% covers the rounding, and the usual differences between partitions.
-        let sizes: [UInt64] = averages(view).enumerated().map { index, average in
-            Self.rounded(UInt64(min(1.1 * average * (sizeFactors[index] ?? 1), Self.maximumSize)))
+        let sizes: [UInt64] = averageReplicaSizes(view).enumerated().map { index, average in
+            Self.rounded(UInt64(min(1.1 * average * (sizeFactors[index] ?? 1), Self.maximumSizeBytes)))
         }
-        for (node, new) in Dictionary(grouping: arrivals, by: \.node) {
-            let before: UInt64 = new.map(\.available).max() ?? 0
-            let expected: UInt64 = new.reduce(before) { $0 - min($0, sizes[$1.partition]) }
+        for (node, nodeArrivals) in Dictionary(grouping: arrivals, by: \.node) {
+            let before: UInt64 = nodeArrivals.map(\.available).max() ?? 0
+            let expected: UInt64 = nodeArrivals.reduce(before) { $0 - min($0, sizes[$1.partition]) }
             available[node] = available[node].map { min($0, expected) }
         }
-        return SpaceBudget(available: available, sizes: sizes)
+        return SpaceBudget(availableBytes: available, replicaBytes: sizes)
     }
 
     /// For each partition, the average size of a replica on the partition's nodes, in bytes.
-    private func averages(_ view: ClusterView) -> [Double] {
-        let sets: [[NodeID]] = (view.clusterMap?.partitions ?? []).map { $0.previous ?? $0.members }
-        var counts: [NodeID: Double] = [:]
-        for node in sets.joined() { counts[node, default: 0] += 1 }
-        let perReplica: [NodeID: Double] = view.reports.filter { view.detector.isLive($0.key) }.mapValues {
-            Double($0.bytesOnDisk - min($0.bytesOnDisk, $0.bytesReusable ?? 0)) / counts[$0.node, default: 1]
+    private func averageReplicaSizes(_ view: ClusterView) -> [Double] {
+        let memberSets: [[NodeID]] = (view.clusterMap?.partitions ?? []).map { $0.previous ?? $0.members }
+        var replicaCounts: [NodeID: Double] = [:]
+        for node in memberSets.joined() { replicaCounts[node, default: 0] += 1 }
+        let bytesPerReplica: [NodeID: Double] = view.heartbeats.filter { view.detector.isLive($0.key) }.mapValues {
+            Double($0.bytesOnDisk - min($0.bytesOnDisk, $0.bytesReusable ?? 0)) / replicaCounts[$0.node, default: 1]
         }
-        return sets.map { set in
-            let known: [Double] = set.compactMap { perReplica[$0] }
-            return known.reduce(0, +) / Double(max(1, known.count))
+        return memberSets.map { set in
+            let reportedSizes: [Double] = set.compactMap { bytesPerReplica[$0] }
+            return reportedSizes.reduce(0, +) / Double(max(1, reportedSizes.count))
         }
     }
 

@@ -3,19 +3,21 @@ import KVProtocols
 
 /// Decides whether the process behind a heartbeat is a member, may become one, or is rejected.
 struct Admission {
-    enum Judgement: Equatable {
+    enum Decision: Equatable {
         /// The process is the member with that name.
-        case known
+        case member
         /// The node has accepted the identity that it was offered.
-        case accepted(NodeID)
-        case new(String)
-        case refused(String)
+        case offerAccepted(NodeID)
+        /// The process must take a new node ID, for the given reason.
+        case needsNewID(String)
+        case rejected(String)
         /// The controller has just started, and other nodes may have data that this node lacks. The node must not vote
         /// until the controller knows whether they do.
-        case unclear
+        case awaitingOtherNodes
         /// The process may be a copy of a node that is still running. If the process's data is outdated, the process
         /// must not vote until the controller has decided whether it is a copy.
         case postponed(isOutdated: Bool, suspendsLinks: Bool)
+        /// The process runs on a copy of the data directory of a member that is still running.
         case copy
     }
 
@@ -30,9 +32,9 @@ struct Admission {
     private var duplicates = DuplicateDetector()
     /// The nodes that were rejected because their data directory is older than their last known state, while partitions
     /// depend on their data.
-    private var outdated: Set<String> = []
+    private var outdatedNodes: Set<String> = []
     /// The nodes that were rejected because a node with a newer data directory has taken over their name.
-    private(set) var superseded: Set<String> = []
+    private(set) var supersededNodes: Set<String> = []
     /// The processes whose data directory is not the member's latest, by name. `since` is when the mismatch was first
     /// noticed.
     private var identityMismatches: [String: (incarnation: UInt64, boot: UInt64, since: Int)] = [:]
@@ -56,16 +58,16 @@ struct Admission {
     /// - Returns: whether the end of a rejection should be logged.
     mutating func admit(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
         if offers.removeValue(forKey: heartbeat.name)?.id == heartbeat.node { duplicates.forget(heartbeat.name) }
-        outdated.remove(heartbeat.name)
-        superseded.remove(heartbeat.name)
+        outdatedNodes.remove(heartbeat.name)
+        supersededNodes.remove(heartbeat.name)
         identityMismatches[heartbeat.name] = nil
-        return rejections.accept(heartbeat, now: view.now, quietPeriod: view.settings.failAfterMilliseconds)
+        return rejections.recordAcceptance(heartbeat, now: view.now, quietPeriod: view.settings.failAfterMilliseconds)
     }
 
     /// Records that the heartbeat's sender was rejected.
     /// - Returns: whether the rejection should be logged.
     mutating func reject(_ heartbeat: Heartbeat, _ reason: String, now: Int) -> Bool {
-        rejections.reject(heartbeat, reason, now: now)
+        rejections.recordRejection(heartbeat, reason, now: now)
     }
 
     mutating func forget(_ name: String) {
@@ -76,8 +78,8 @@ struct Admission {
 
     /// Why the heartbeat's sender may not be in this cluster, regardless of the age of its data directory; `nil` if it
     /// may.
-    /// - Parameter isInvited: see `Invitations.admits`.
-    func objection(to heartbeat: Heartbeat, _ view: ClusterView, isInvited: Bool) -> String? {
+    /// - Parameter isInvited: see `Invitations.hasConfiguredInvitation`.
+    func rejectionReason(to heartbeat: Heartbeat, _ view: ClusterView, isInvited: Bool) -> String? {
         let name = heartbeat.name
         guard !name.isEmpty, name.utf8.count <= 255, !heartbeat.address.isEmpty else {
             return "A node needs a name of 1 to 255 bytes and an address."
@@ -110,7 +112,7 @@ struct Admission {
         if view.settings.isolatesZones, heartbeat.zone.isEmpty, view.state.node(named: name)?.isRemoved != false {
             return "\(name) has no zone, which cluster.isolate_zones requires. Set its zone to the name of its machine."
         }
-        guard !view.isForeign(heartbeat) else {
+        guard !view.isFromAnotherCluster(heartbeat) else {
             return "The data directory of \(name) belongs to another cluster (ID \(heartbeat.cluster), expected "
                 + "\(view.state.cluster)). To join this cluster, move the directory away and run kv rejoin. Keep it until you are "
                 + "sure that its data is not needed."
@@ -118,64 +120,68 @@ struct Admission {
         return nil
     }
 
+    /// Compares the heartbeat's sender with the node record of the same name, and decides how to treat the sender.
     mutating func classify(_ heartbeat: Heartbeat, _ view: ClusterView, isInvited: Bool, now: Int)
         throws(ControllerError)
-        -> Judgement
+        -> Decision
     {
         let name = heartbeat.name
         if let offer = offers[name], heartbeat.node == offer.id, heartbeat.cluster == view.state.cluster,
             heartbeat.incarnation == offer.incarnation
         {
-            return .accepted(offer.id)
+            return .offerAccepted(offer.id)
         }
-        guard let known = view.state.node(named: name) else { return .new("it is new") }
+        guard let record = view.state.node(named: name) else { return .needsNewID("it is new") }
         // Nothing depends on a removed node's data, and the new ID makes the node move that data aside.
-        if known.isRemoved, isInvited { return .new("it was removed and is invited again") }
-        if known.isRemoved, known.incarnation == heartbeat.incarnation {
-            return .refused(Invitations.removal(of: name))
+        if record.isRemoved, isInvited { return .needsNewID("it was removed and is invited again") }
+        if record.isRemoved, record.incarnation == heartbeat.incarnation {
+            return .rejected(Invitations.removalMessage(of: name))
         }
-        if known.retired.contains(heartbeat.incarnation) {
-            superseded.insert(name)
-            return .refused(
+        if record.retired.contains(heartbeat.incarnation) {
+            supersededNodes.insert(name)
+            return .rejected(
                 "This data directory of \(name) has been replaced by a newer one. \(Advice.statusHint)")
         }
-        if known.isRemoved { return .new("it is new") }
-        let mismatch: String? = identityMismatch(known, heartbeat, view)
-        switch duplicates.examine(heartbeat, of: known, isOutdated: mismatch != nil, view) {
+        if record.isRemoved { return .needsNewID("it is new") }
+        let mismatch: String? = identityMismatch(record, heartbeat, view)
+        switch duplicates.classify(heartbeat, of: record, isOutdated: mismatch != nil, view) {
         case .copy: return .copy
         case .duplicate:
-            return .refused("Two processes are running as \(name); the first is at \(known.address). Stop one of them.")
-        case .undecided: return try postpone(heartbeat, known, isOutdated: mismatch != nil, view)
+            return .rejected(
+                "Two processes are running as \(name); the first is at \(record.address). Stop one of them.")
+        case .undecided: return try postpone(heartbeat, record, isOutdated: mismatch != nil, view)
         case nil: break
         }
         guard let reason = mismatch else {
-            if heartbeat.boot > known.boot { duplicates.forget(name) }
-            return .known
+            if heartbeat.boot > record.boot { duplicates.forget(name) }
+            return .member
         }
         let since = recordMismatch(heartbeat, now: now)
-        let rules = Dispensability(view, rejections: rejections)
-        if case .noReadQuorum(let partition)? = rules?.obstacle(to: .rejoin(doubtedSince: since), known.id) {
-            guard now - max(view.startedAt, since) >= view.settings.failAfterMilliseconds else { return .unclear }
-            outdated.insert(name)
-            return .refused(
+        let dispensability = Dispensability(view, rejections: rejections)
+        if case .noReadQuorum(let partition)? = dispensability?.obstacle(to: .rejoin(lossNoticedAt: since), record.id) {
+            guard now - max(view.startedAt, since) >= view.settings.failAfterMilliseconds else {
+                return .awaitingOtherNodes
+            }
+            outdatedNodes.insert(name)
+            return .rejected(
                 "\(name) cannot rejoin: \(reason), and partition \(partition) has no read quorum without it. "
                     + "Restore its latest data directory or bring back the other nodes. If neither is possible, run kv "
                     + "recover")
         }
-        return .new(reason)
+        return .needsNewID(reason)
     }
 
     /// Why a process that claims the name can't be the member; `nil` when it can.
-    private func identityMismatch(_ known: NodeRecord, _ heartbeat: Heartbeat, _ view: ClusterView) -> String? {
-        if heartbeat.incarnation != known.incarnation { return "its data directory was wiped or replaced" }
-        if heartbeat.node != known.id || heartbeat.cluster != view.state.cluster {
-            return "its data directory predates its node ID \(known.id)"
+    private func identityMismatch(_ record: NodeRecord, _ heartbeat: Heartbeat, _ view: ClusterView) -> String? {
+        if heartbeat.incarnation != record.incarnation { return "its data directory was wiped or replaced" }
+        if heartbeat.node != record.id || heartbeat.cluster != view.state.cluster {
+            return "its data directory predates its node ID \(record.id)"
         }
-        if heartbeat.boot < known.boot {
-            return "its data directory was rolled back from boot \(known.boot) to \(heartbeat.boot)"
+        if heartbeat.boot < record.boot {
+            return "its data directory was rolled back from boot \(record.boot) to \(heartbeat.boot)"
         }
-        if heartbeat.durable < known.durable {
-            return "its data directory was rolled back from journal position \(known.durable) to "
+        if heartbeat.durable < record.durable {
+            return "its data directory was rolled back from journal position \(record.durable) to "
                 + "\(heartbeat.durable)"
         }
         if heartbeat.isRolledBack { return "its data directory was rolled back: a peer remembers a later state" }
@@ -184,39 +190,39 @@ struct Admission {
 
     /// Whether the process uses a member's data directory, or a copy of it, while that member is sending heartbeats.
     func mayBeCopy(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
-        guard let known = view.state.node(named: heartbeat.name), known.incarnation == heartbeat.incarnation,
-            heartbeat.cluster == view.state.cluster, view.reports[known.id] != nil
+        guard let record = view.state.node(named: heartbeat.name), record.incarnation == heartbeat.incarnation,
+            heartbeat.cluster == view.state.cluster, view.heartbeats[record.id] != nil
         else { return false }
         return DuplicateDetector.isRival(
-            heartbeat, of: known, isOutdated: identityMismatch(known, heartbeat, view) != nil, view)
+            heartbeat, of: record, isOutdated: identityMismatch(record, heartbeat, view) != nil, view)
     }
 
     /// Defers the decision about a process that may be a copy.
     /// - Throws: `.notReady` if the reply need not restrict the process while it waits, or if the process's release
     ///   cannot handle such a reply.
-    private mutating func postpone(_ heartbeat: Heartbeat, _ known: NodeRecord, isOutdated: Bool, _ view: ClusterView)
-        throws(ControllerError) -> Judgement
+    private mutating func postpone(_ heartbeat: Heartbeat, _ record: NodeRecord, isOutdated: Bool, _ view: ClusterView)
+        throws(ControllerError) -> Decision
     {
-        guard heartbeat.incarnation == known.incarnation,
+        guard heartbeat.incarnation == record.incarnation,
             isOutdated || heartbeat.level ?? 0 >= ClusterLevel.embeddedController
         else {
             throw ControllerError(
-                .notReady, "Another process recently sent a heartbeat as \(known.name). Retry shortly.")
+                .notReady, "Another process recently sent a heartbeat as \(record.name). Retry shortly.")
         }
         if isOutdated { _ = recordMismatch(heartbeat, now: view.now) }
         // Suspend the process's peer links only if the process that is accepted under this name has sent a heartbeat.
         // Otherwise this controller may have been elected over the very links that it would suspend.
-        let isSuspect: Bool = (isOutdated || heartbeat.address != known.address) && view.reports[known.id] != nil
+        let isSuspect: Bool = (isOutdated || heartbeat.address != record.address) && view.heartbeats[record.id] != nil
         return .postponed(isOutdated: isOutdated, suspendsLinks: isSuspect)
     }
 
     /// Records a process whose data directory is not the member's latest.
     /// - Returns: when the mismatch was first noticed.
     private mutating func recordMismatch(_ heartbeat: Heartbeat, now: Int) -> Int {
-        if let known = identityMismatches[heartbeat.name], known.incarnation == heartbeat.incarnation,
-            known.boot == heartbeat.boot
+        if let mismatch = identityMismatches[heartbeat.name], mismatch.incarnation == heartbeat.incarnation,
+            mismatch.boot == heartbeat.boot
         {
-            return known.since
+            return mismatch.since
         }
         identityMismatches[heartbeat.name] = (heartbeat.incarnation, heartbeat.boot, now)
         return now
@@ -227,23 +233,23 @@ struct Admission {
         guard let map = view.clusterMap, view.now - view.startedAt >= view.settings.failAfterMilliseconds else {
             return []
         }
-        let outdated = outdated.filter { rejections[$0] != nil }.sorted()
-        guard !outdated.isEmpty else { return [] }
-        let stuck = map.partitions.enumerated().count { partition, membership in
+        let outdatedNodes = outdatedNodes.filter { rejections[$0] != nil }.sorted()
+        guard !outdatedNodes.isEmpty else { return [] }
+        let unreadableCount = map.partitions.enumerated().count { partition, membership in
             let intact = membership.everyone.filter { isIntact($0, view) && !view.isQuarantined($0, in: partition) }
             return !membership.isReadQuorum(intact, policy: map.unsizedPolicy)
         }
-        guard stuck > 0 else { return [] }
+        guard unreadableCount > 0 else { return [] }
         return [
-            "The data directories of \(outdated.joined(separator: ", ")) are outdated, and "
-                + "\(Wording.partitions(stuck)) cannot be read without them. Restore the latest directories or "
+            "The data directories of \(outdatedNodes.joined(separator: ", ")) are outdated, and "
+                + "\(Wording.partitions(unreadableCount)) cannot be read without them. Restore the latest directories or "
                 + "bring back the nodes that are down. If neither is possible, run kv recover"
         ]
     }
 
     /// Whether a member has sent a heartbeat since this process started, is up, and has the expected data directory.
     private func isIntact(_ node: NodeID, _ view: ClusterView) -> Bool {
-        view.detector.isLive(node) && view.reports[node] != nil && rejections[view.name(of: node)] == nil
+        view.detector.isLive(node) && view.heartbeats[node] != nil && rejections[view.name(of: node)] == nil
     }
 
     func checkInvariants(_ state: ControllerState) -> [String] {

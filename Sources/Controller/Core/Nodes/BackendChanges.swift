@@ -8,40 +8,40 @@ struct BackendChanges {
     private struct Request {
         var id: UInt64
         var boot: UInt64
-        var until: Int
+        var expiresAt: Int
     }
 
-    private static let requestMilliseconds = 30_000
+    private static let requestLifetimeMilliseconds = 30_000
     /// The maximum number of characters of a node-supplied string that a message includes.
     private static let maximumTextLength = 500
 
     private var requests: [NodeID: Request] = [:]
-    private var announced: [NodeID: BackendChange] = [:]
+    private var reportedChanges: [NodeID: BackendChange] = [:]
 
     /// Queues a compaction request for the node. Repeating the call before the node has begun is harmless.
     /// - Returns: `false` for such a repeated call.
     mutating func requestCompaction(of name: String, _ view: ClusterView, wall: Int) throws(ControllerError) -> Bool {
         let node = try view.member(name)
-        guard view.detector.isLive(node.id), let report = view.reports[node.id] else {
+        guard view.detector.isLive(node.id), let report = view.heartbeats[node.id] else {
             throw ControllerError(.conflict, "\(name) is not up. \(Advice.statusHint)")
         }
         guard report.level ?? ClusterLevel.oldest >= ClusterLevel.compaction else {
             throw ControllerError(.conflict, "\(name) runs an older release, which cannot compact. Upgrade it first.")
         }
         if let change = report.backendChange, change.state == .running {
-            throw ControllerError(.conflict, "\(Self.progress(of: change, on: name)). Wait until it has finished.")
+            throw ControllerError(.conflict, "\(Self.progressText(of: change, on: name)). Wait until it has finished.")
         }
-        guard compaction(for: report, now: view.now) == nil else { return false }
+        guard pendingRequestID(for: report, now: view.now) == nil else { return false }
         let now = UInt64(max(0, wall))
         requests[node.id] = Request(
             id: report.backendChange?.id == now ? now + 1 : now, boot: report.boot,
-            until: view.now + Self.requestMilliseconds)
+            expiresAt: view.now + Self.requestLifetimeMilliseconds)
         return true
     }
 
     /// The ID of the compaction request to send in the reply to this heartbeat, if any.
-    func compaction(for heartbeat: Heartbeat, now: Int) -> UInt64? {
-        guard let request = requests[heartbeat.node], request.boot == heartbeat.boot, now < request.until,
+    func pendingRequestID(for heartbeat: Heartbeat, now: Int) -> UInt64? {
+        guard let request = requests[heartbeat.node], request.boot == heartbeat.boot, now < request.expiresAt,
             request.id != heartbeat.backendChange?.id
         else { return nil }
         return request.id
@@ -49,7 +49,7 @@ struct BackendChanges {
 
     mutating func recordHeartbeat(_ heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
         guard let change = heartbeat.backendChange else { return }
-        let previous = announced.updateValue(change, forKey: heartbeat.node)
+        let previous = reportedChanges.updateValue(change, forKey: heartbeat.node)
         // After a rollback, a controller of cluster level 5 could not read these kinds of event.
         guard previous?.id != change.id || previous?.state != change.state,
             view.clusterMap?.level ?? ClusterLevel.oldest > ClusterLevel.oldest
@@ -66,48 +66,48 @@ struct BackendChanges {
 
     mutating func forget(_ node: NodeID) {
         requests[node] = nil
-        announced[node] = nil
+        reportedChanges[node] = nil
     }
 
     static func notes(_ view: ClusterView) -> [String] {
-        var (notes, outdated): ([String], [String]) = ([], [])
+        var (notes, migratableNodes): ([String], [String]) = ([], [])
         for member in view.state.members.sorted(by: { $0.name < $1.name }) where view.detector.isLive(member.id) {
-            guard let report = view.reports[member.id] else { continue }
+            guard let report = view.heartbeats[member.id] else { continue }
             if let change = report.backendChange, change.state != .finished {
                 let isRunning = change.state == .running
                 notes.append(
-                    isRunning ? progress(of: change, on: member.name) : event(for: change, on: member.name).message)
+                    isRunning ? progressText(of: change, on: member.name) : event(for: change, on: member.name).message)
             } else if report.gainsFromMigration == true {
-                outdated.append(member.name)
+                migratableNodes.append(member.name)
             }
         }
-        guard let first = outdated.first else { return notes }
+        guard let first = migratableNodes.first else { return notes }
         return notes + [
-            "A newer disk format would make \(outdated.joined(separator: ", ")) smaller and faster. To migrate, run kv "
-                + "backend compact \(outdated.count == 1 ? first : "--all")"
+            "A newer disk format would make \(migratableNodes.joined(separator: ", ")) smaller and faster. To migrate, run kv "
+                + "backend compact \(migratableNodes.count == 1 ? first : "--all")"
         ]
     }
 
-    private static func activity(_ change: BackendChange) -> String {
+    private static func activityText(_ change: BackendChange) -> String {
         let (from, to) = (change.from.prefix(maximumTextLength), change.to.prefix(maximumTextLength))
         return change.isCompaction ? "compacting its \(to) backend" : "changing its backend from \(from) to \(to)"
     }
 
-    private static func progress(of change: BackendChange, on name: String) -> String {
-        "\(name) is \(activity(change)): \(change.percent)% done"
+    private static func progressText(of change: BackendChange, on name: String) -> String {
+        "\(name) is \(activityText(change)): \(change.percent)% done"
     }
 
     private static func event(for change: BackendChange, on name: String) -> (kind: ClusterEvent.Kind, message: String)
     {
         switch change.state {
-        case .running: return (.backendChangeStarted, "\(name) is \(activity(change))")
+        case .running: return (.backendChangeStarted, "\(name) is \(activityText(change))")
         case .finished:
             let sizes = "\(Wording.bytes(change.bytesBefore)) before, \(Wording.bytes(change.bytesAfter ?? 0)) now"
-            return (.backendChangeFinished, "\(name) has finished \(activity(change)): \(sizes)")
+            return (.backendChangeFinished, "\(name) has finished \(activityText(change)): \(sizes)")
         case .failed:
             let reason = (change.error ?? "").prefix(maximumTextLength)
             let outcome = change.isCompaction ? "It keeps serving" : "It keeps serving, and will try again"
-            return (.backendChangeFailed, "\(name) could not finish \(activity(change)) (\(reason)). \(outcome)")
+            return (.backendChangeFailed, "\(name) could not finish \(activityText(change)) (\(reason)). \(outcome)")
         }
     }
 }

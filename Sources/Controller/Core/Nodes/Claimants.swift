@@ -3,15 +3,15 @@
 struct Claimants {
     private static let maximumCount = 8
     /// How long a name is kept, in milliseconds. It spans a few missed heartbeats.
-    private static let lifetime = 5_000
+    private static let lifetimeMilliseconds = 5_000
 
-    private var heardAt: [String: Int] = [:]
+    private var lastClaimAt: [String: Int] = [:]
 
-    mutating func note(_ name: String, now: Int) {
-        heardAt = heardAt.filter { now < $0.value + Self.lifetime }
+    mutating func record(_ name: String, now: Int) {
+        lastClaimAt = lastClaimAt.filter { now < $0.value + Self.lifetimeMilliseconds }
         let name = String(name.prefix(63))
-        if heardAt[name] != nil || heardAt.count < Self.maximumCount { heardAt[name] = now }
+        if lastClaimAt[name] != nil || lastClaimAt.count < Self.maximumCount { lastClaimAt[name] = now }
     }
 
-    func names(now: Int) -> [String] { heardAt.filter { now < $0.value + Self.lifetime }.keys.sorted() }
+    func names(now: Int) -> [String] { lastClaimAt.filter { now < $0.value + Self.lifetimeMilliseconds }.keys.sorted() }
 }

@@ -34,13 +34,13 @@ struct ClusterTraffic {
         let (step, count) = TrafficHistory.scales[scale]
         var series: [String: [Double?]] = [:]
         for kind in TrafficHistory.Series.allCases {
-            series[kind.name] = (0..<count).map { place in
-                let value = kind.join(samples.lazy.map { $0[place][kind.rawValue] }, summing: true)
+            series[kind.name] = (0..<count).map { bucket in
+                let value = kind.aggregate(samples.lazy.map { $0[bucket][kind.rawValue] }, summing: true)
                 return value.isNaN ? nil : (Double(value) * 1_000).rounded() / 1_000
             }
         }
-        let first = (now / step - count + 1) * step
-        return HistoryDocument(from: UInt64(max(0, wall - (now - first))), stepMs: step, series: series)
+        let startTime = (now / step - count + 1) * step
+        return HistoryDocument(from: UInt64(max(0, wall - (now - startTime))), stepMs: step, series: series)
     }
 }
 

@@ -9,14 +9,14 @@ extension Dispensability {
         var nodes: [NodeID: Node] = [:]
         for record in view.state.members {
             guard let status = view.detector.status(of: record.id) else { continue }
-            let report = view.reports[record.id]
-            var node = Node(condition: status.condition, lastHeartbeat: report == nil ? nil : status.lastHeard)
+            let report = view.heartbeats[record.id]
+            var node = Node(condition: status.condition, lastHeartbeatAt: report == nil ? nil : status.lastHeartbeatAt)
             node.isDraining = record.isDraining
             if view.isolatesZones { node.isolatedZone = record.zone }
             node.isDegraded = view.isDegraded(record.id)
             node.isUnresponsive = view.isUnresponsive(record.id)
             node.isRejected = rejections[record.name] != nil
-            node.quarantined = Set((report?.corruption?.quarantined ?? []).map { Int($0.rawValue) })
+            node.quarantinedPartitions = Set((report?.corruption?.quarantined ?? []).map { Int($0.rawValue) })
             nodes[record.id] = node
         }
         self.init(
@@ -26,8 +26,8 @@ extension Dispensability {
 
     /// A message that explains why the cluster needs the node; `nil` if it does not.
     static func objection(to purpose: Purpose, _ node: NodeRecord, _ view: ClusterView) -> String? {
-        guard let rules = Dispensability(view) else { return "there is no cluster map yet" }
-        guard let obstacle = rules.obstacle(to: purpose, node.id) else { return nil }
+        guard let dispensability = Dispensability(view) else { return "there is no cluster map yet" }
+        guard let obstacle = dispensability.obstacle(to: purpose, node.id) else { return nil }
         switch obstacle {
         case .tooFewNodes(let remaining, let needed) where view.isolatesZones:
             return "Cannot drain \(node.name): with isolate_zones, each partition needs healthy nodes in \(needed) "
@@ -69,7 +69,8 @@ extension Dispensability {
 
     /// Checks that the cluster can work without the node for the given purpose.
     /// - Throws: `ControllerError`: `.conflict` when the cluster needs the node, `.notReady` before the first map.
-    static func require(_ purpose: Purpose, _ node: NodeRecord, _ view: ClusterView) throws(ControllerError) {
+    static func requireDispensable(_ purpose: Purpose, _ node: NodeRecord, _ view: ClusterView) throws(ControllerError)
+    {
         _ = try view.currentMap()
         if let message = objection(to: purpose, node, view) { throw ControllerError(.conflict, message) }
     }
@@ -95,7 +96,7 @@ extension Dispensability {
 }
 
 extension LeaderReport {
-    var forPlacement: MovePlanner.Leader {
-        MovePlanner.Leader(epoch: epoch, isSynced: isSynced, node: node, lagging: lagging)
+    var forPlacement: MovePlanner.LeaderStatus {
+        MovePlanner.LeaderStatus(epoch: epoch, isSynced: isSynced, node: node, lagging: laggingMembers)
     }
 }

@@ -9,28 +9,28 @@ import Logging
 /// They are tracked separately from `Rejections`, because a rejection under a member's name would mark the member
 /// itself as rejected.
 struct ForeignProcesses {
-    private static let maximumNamed: Int = 8
+    private static let maximumListedNames: Int = 8
 
     private var copies: [String: (address: String, at: Int)] = [:]
     private var foreignNodes: [String: (cluster: UInt64, at: Int)] = [:]
-    private var diverged = Claimants()
+    private var divergedNodes = Claimants()
 
-    mutating func note(diverged heartbeat: Heartbeat, now: Int) { diverged.note(heartbeat.name, now: now) }
+    mutating func record(diverged heartbeat: Heartbeat, now: Int) { divergedNodes.record(heartbeat.name, now: now) }
 
     /// The names of the diverged nodes from which the controller or any member has received a heartbeat.
     func divergedNames(_ view: ClusterView) -> [String] {
         let live: [NodeRecord] = view.state.members.filter { view.detector.isLive($0.id) }
-        let reported: [String] = live.flatMap { view.reports[$0.id]?.dropClaimants ?? [] }
-        return Array(Set(reported + diverged.names(now: view.now)).sorted().prefix(Self.maximumNamed))
+        let reported: [String] = live.flatMap { view.heartbeats[$0.id]?.dropClaimants ?? [] }
+        return Array(Set(reported + divergedNodes.names(now: view.now)).sorted().prefix(Self.maximumListedNames))
     }
 
-    mutating func note(copy heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
+    mutating func record(copy heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
         let name: String = heartbeat.name
         guard copies.updateValue((heartbeat.address, view.now), forKey: name) == nil else { return }
-        events.log(.alarmRaised, .error, Self.message(name, heartbeat.address), node: name, code: .nodeRejected)
+        events.log(.alarmRaised, .error, Self.copyMessage(name, heartbeat.address), node: name, code: .nodeRejected)
     }
 
-    mutating func note(foreignNode heartbeat: Heartbeat, now: Int, logger: Logger) {
+    mutating func record(foreignNode heartbeat: Heartbeat, now: Int, logger: Logger) {
         let name = String(heartbeat.name.prefix(63))
         guard foreignNodes[name] != nil || foreignNodes.count < ControllerSettings.maximumNodes,
             foreignNodes.updateValue((heartbeat.cluster, now), forKey: name) == nil
@@ -49,12 +49,12 @@ struct ForeignProcesses {
     }
 
     var reasons: [Reason] {
-        copies.sorted { $0.key < $1.key }.map { Reason(.nodeRejected, Self.message($0, $1.address), node: $0) }
+        copies.sorted { $0.key < $1.key }.map { Reason(.nodeRejected, Self.copyMessage($0, $1.address), node: $0) }
     }
 
     var notes: [String] {
         guard !foreignNodes.isEmpty else { return [] }
-        let named: [String] = foreignNodes.sorted { $0.key < $1.key }.prefix(Self.maximumNamed).map {
+        let named: [String] = foreignNodes.sorted { $0.key < $1.key }.prefix(Self.maximumListedNames).map {
             "\($0) (cluster ID \($1.cluster))"
         }
         return [
@@ -63,7 +63,7 @@ struct ForeignProcesses {
         ]
     }
 
-    private static func message(_ name: String, _ address: String) -> String {
+    private static func copyMessage(_ name: String, _ address: String) -> String {
         "A second process, which advertises \(address), runs on a copy of the data directory of \(name) and was "
             + "rejected. \(name) is not affected. Stop the copy"
     }

@@ -24,42 +24,44 @@ final class Gatekeeper {
     /// Decides whether the heartbeat's sender is a member.
     /// - Returns: the final reply, or `nil` if the sender is a member that may receive the map.
     func screen(_ heartbeat: Heartbeat, as standing: Standing, now: Int) throws(ControllerError) -> HeartbeatReply? {
-        guard standing.permits(.apply) else {
+        guard standing.permits(.requestAdmission) else {
             return HeartbeatReply(
                 verdict: .refused, reason: "The certificate belongs to an earlier node named \(heartbeat.name).",
                 cluster: store.state.cluster, node: NodeID(0))
         }
         if heartbeat.isCopy == true { return rejectCopy(heartbeat, as: standing) }
-        if standing.permits(.participate), monitor.noteBlockage(heartbeat, now: now) {
+        if standing.permits(.participate), monitor.recordBlockage(heartbeat, now: now) {
             return HeartbeatReply(verdict: .welcome, cluster: store.state.cluster, node: heartbeat.node)
         }
         // A process that runs on a copy of a data directory may have published maps of its own. Such a map does not
         // show that this controller's state is outdated.
         if recoveryNeed != nil || !admission.mayBeCopy(heartbeat, monitor.view) {
-            recovery.compare(heartbeat, as: standing, monitor.view, now: now, events: store.events)
+            recovery.compareWithStoredState(heartbeat, as: standing, monitor.view, now: now, events: store.events)
         }
-        if let reply = recovery.stateRequest(to: heartbeat, monitor.view) ?? renewal(of: heartbeat) { return reply }
-        if let need = recoveryNeed { return try replyPendingRecovery(heartbeat, need, now: now) }
+        if let reply = recovery.stateRequest(to: heartbeat, monitor.view) ?? renewalReply(to: heartbeat) {
+            return reply
+        }
+        if let need = recoveryNeed { return try replyWhileRecoveryIsNeeded(heartbeat, need, now: now) }
         if let map = store.clusterMap, map.hasDiverged(from: heartbeat) {
             return try reject(diverged: heartbeat, map, now: now)
         }
-        let isInvited: Bool = monitor.invitations.admits(heartbeat)
-        if let reason = admission.objection(to: heartbeat, monitor.view, isInvited: isInvited) {
+        let isInvited: Bool = monitor.invitations.hasConfiguredInvitation(heartbeat)
+        if let reason = admission.rejectionReason(to: heartbeat, monitor.view, isInvited: isInvited) {
             return reject(heartbeat, reason)
         }
-        if let reason = monitor.invitations.objection(to: heartbeat) { return reject(heartbeat, reason) }
+        if let reason = monitor.invitations.rejectionReason(to: heartbeat) { return reject(heartbeat, reason) }
         bootstrap.noteContact(now: now)
         switch try admission.classify(heartbeat, monitor.view, isInvited: isInvited, now: now) {
-        case .known: try welcome(heartbeat, now: now)
-        case .accepted(let id): try registry.adopt(heartbeat, id: id, now: now)
-        case .new(let reason): return try offer(heartbeat, reason)
-        case .refused(let reason): return reject(heartbeat, reason)
+        case .member: try welcome(heartbeat, now: now)
+        case .offerAccepted(let id): try registry.register(heartbeat, id: id, now: now)
+        case .needsNewID(let reason): return try offerNewID(heartbeat, reason)
+        case .rejected(let reason): return reject(heartbeat, reason)
         case .copy: return rejectCopy(heartbeat, as: standing)
         case .postponed(let isOutdated, let suspendsLinks):
-            var reply: HeartbeatReply = isOutdated ? rejectTemporarily(heartbeat) : MapRelay.hold(heartbeat)
+            var reply: HeartbeatReply = isOutdated ? rejectTemporarily(heartbeat) : MapRelay.noOpReply(heartbeat)
             if suspendsLinks { reply.suspendsLinks = true }
             return reply
-        case .unclear:
+        case .awaitingOtherNodes:
             var reply = HeartbeatReply(
                 verdict: .refused,
                 reason: "The node cannot rejoin yet: its data directory was replaced or rolled back, and too few other "
@@ -85,7 +87,9 @@ final class Gatekeeper {
     }
 
     private func rejectCopy(_ heartbeat: Heartbeat, as standing: Standing) -> HeartbeatReply {
-        if standing.permits(.participate) { foreignProcesses.note(copy: heartbeat, monitor.view, events: store.events) }
+        if standing.permits(.participate) {
+            foreignProcesses.record(copy: heartbeat, monitor.view, events: store.events)
+        }
         var reply = HeartbeatReply(
             verdict: .refused,
             reason: "Two processes are running as \(heartbeat.name), and this one uses a copy of the other's data "
@@ -102,7 +106,7 @@ final class Gatekeeper {
     private func reject(diverged heartbeat: Heartbeat, _ map: ClusterMap, now: Int) throws(ControllerError)
         -> HeartbeatReply
     {
-        foreignProcesses.note(diverged: heartbeat, now: now)
+        foreignProcesses.record(diverged: heartbeat, now: now)
         let reason = "\(heartbeat.name) has continued the cluster apart from this controller. \(Advice.statusHint)"
         guard !map.isDropped(by: heartbeat) else { throw ControllerError(.conflict, reason) }
         var reply = HeartbeatReply(verdict: .refused, reason: reason, cluster: map.cluster, node: heartbeat.node)
@@ -120,27 +124,27 @@ final class Gatekeeper {
 
     private func welcome(_ heartbeat: Heartbeat, now: Int) throws(ControllerError) {
         admission.withdrawOffer(to: heartbeat.name)
-        try registry.welcome(heartbeat, now: now)
+        try registry.recordHeartbeat(heartbeat, now: now)
     }
 
     /// Rejects a node, and raises an alarm once per reason.
     private func reject(_ heartbeat: Heartbeat, _ reason: String) -> HeartbeatReply {
-        let isOurs =
+        let isKnownName =
             monitor.view.settings.nodes.contains(heartbeat.name) || store.state.node(named: heartbeat.name) != nil
-        if isOurs, admission.reject(heartbeat, reason, now: monitor.view.now) {
+        if isKnownName, admission.reject(heartbeat, reason, now: monitor.view.now) {
             store.events.log(
                 .alarmRaised, .error, "\(heartbeat.name) was rejected: \(reason)", node: heartbeat.name,
                 code: .nodeRejected)
-        } else if !isOurs, monitor.view.isForeign(heartbeat) {
-            foreignProcesses.note(foreignNode: heartbeat, now: monitor.view.now, logger: store.events.logger)
-        } else if !isOurs {
+        } else if !isKnownName, monitor.view.isFromAnotherCluster(heartbeat) {
+            foreignProcesses.record(foreignNode: heartbeat, now: monitor.view.now, logger: store.events.logger)
+        } else if !isKnownName {
             store.events.logger.debug("heartbeat rejected", metadata: ["reason": "\(reason)"])
         }
         return HeartbeatReply(verdict: .refused, reason: reason, cluster: store.state.cluster, node: NodeID(0))
     }
 
     /// Offers an unused node ID. A process that repeats its heartbeat gets the same ID.
-    private func offer(_ heartbeat: Heartbeat, _ reason: String) throws(ControllerError) -> HeartbeatReply {
+    private func offerNewID(_ heartbeat: Heartbeat, _ reason: String) throws(ControllerError) -> HeartbeatReply {
         let id: NodeID
         if let offered = admission.offeredID(to: heartbeat) {
             id = offered
@@ -153,19 +157,21 @@ final class Gatekeeper {
 
     /// The reply to a heartbeat while the controller needs a recovery, and therefore must not make decisions from its
     /// stored state. The node continues unchanged.
-    private func replyPendingRecovery(_ heartbeat: Heartbeat, _ need: RecoveryNeed, now: Int) throws(ControllerError)
+    private func replyWhileRecoveryIsNeeded(_ heartbeat: Heartbeat, _ need: RecoveryNeed, now: Int)
+        throws(ControllerError)
         -> HeartbeatReply
     {
-        guard heartbeat.cluster != 0, heartbeat.cluster == store.state.cluster || monitor.view.isForeign(heartbeat)
+        guard heartbeat.cluster != 0,
+            heartbeat.cluster == store.state.cluster || monitor.view.isFromAnotherCluster(heartbeat)
         else {
             throw need.error
         }
         // A node that was rejected because of its data directory still has that directory.
         if let reason = admission.rejections[heartbeat.name] { return reject(heartbeat, reason) }
-        if heartbeat.cluster == store.state.cluster, let known = store.state.node(named: heartbeat.name),
-            !known.isRemoved,
-            known.id == heartbeat.node,
-            known.incarnation == heartbeat.incarnation
+        if heartbeat.cluster == store.state.cluster, let record = store.state.node(named: heartbeat.name),
+            !record.isRemoved,
+            record.id == heartbeat.node,
+            record.incarnation == heartbeat.incarnation
         {
             try welcome(heartbeat, now: now)
         }
@@ -175,9 +181,9 @@ final class Gatekeeper {
     /// The reply to a node whose data directory was restored from a copy, until the node has taken its new incarnation
     /// from the map; `nil` for any other node. A node that still runs on the original directory has not seen the
     /// recovery's fence, and is rejected.
-    private func renewal(of heartbeat: Heartbeat) -> HeartbeatReply? {
-        guard let known = store.state.node(named: heartbeat.name), let renewal = known.renewal,
-            heartbeat.node == known.id,
+    private func renewalReply(to heartbeat: Heartbeat) -> HeartbeatReply? {
+        guard let record = store.state.node(named: heartbeat.name), let renewal = record.renewal,
+            heartbeat.node == record.id,
             heartbeat.incarnation == renewal.incarnation
         else { return nil }
         guard let holdings = heartbeat.holdings else {

@@ -28,32 +28,32 @@ package enum InvitationKind: Sendable {
 
 /// Decides which names may join in addition to those in the configuration file.
 struct Invitations {
-    private static let maximumCount = 256
+    private static let maximumActiveCount = 256
     /// The maximum number of withdrawn and expired invitations to keep. They are kept because their certificates stay
     /// valid. The certificate of a forgotten invitation is `Standing.unknown`, so an operator may have to exclude its
     /// node from a recovery.
-    private static let maximumEnded = 1_000
+    private static let maximumInactiveCount = 1_000
 
     let store: StateStore
     let view: ClusterView
     /// The current time, in milliseconds since 1970.
     let wall: Int
 
-    private var all: [Invitation] { view.state.invitations ?? [] }
+    private var invitations: [Invitation] { view.state.invitations ?? [] }
 
     /// How far the cluster trusts the heartbeat's sender, based on everything that the controller's state records about
     /// the sender's name.
     func standing(of heartbeat: Heartbeat) -> Standing {
         // The name of a node that a recovery has dropped may still be configured, or may belong to the node's
         // successor. The name must not make the dropped node trusted.
-        let isOutside: Bool = view.clusterMap.map { $0.hasDropped(heartbeat) || $0.isDropped(by: heartbeat) } ?? false
-        return min(standingByName(of: heartbeat), isOutside ? .unknown : .member)
+        let isSplitOff: Bool = view.clusterMap.map { $0.hasDropped(heartbeat) || $0.isDropped(by: heartbeat) } ?? false
+        return min(standingByName(of: heartbeat), isSplitOff ? .unknown : .member)
     }
 
     private func standingByName(of heartbeat: Heartbeat) -> Standing {
         let record: NodeRecord? = view.state.node(named: heartbeat.name)
         return heartbeat.credential.standing(among: record.flatMap { $0.isRemoved ? nil : [$0.info] } ?? []) { name in
-            let invitation: Invitation? = all.first { $0.name == name }
+            let invitation: Invitation? = invitations.first { $0.name == name }
             let isInvited: Bool = invitation?.expires ?? 0 > wall
             if record != nil { return isInvited ? .unknown : .barred }
             if view.settings.nodes.isEmpty || view.settings.nodes.contains(name) { return .configured }
@@ -72,8 +72,9 @@ struct Invitations {
             throw ControllerError(.conflict, "Nodes cannot join this way during an upgrade. Run kv upgrade finish")
         }
         let conflict: String? =
-            ticket.flatMap(wrongCluster) ?? unavailable(name, replaces(name, ticket) ? .replacing : kind)
-        if let reason = conflict ?? ticket.flatMap({ invalid($0, for: name) }) {
+            ticket.flatMap(clusterMismatchReason)
+            ?? nameUnavailableReason(name, isReplacingTicket(name, ticket) ? .replacing : kind)
+        if let reason = conflict ?? ticket.flatMap({ invalidTicketReason($0, for: name) }) {
             throw ControllerError(.conflict, reason)
         }
         var document = JoinDocument(
@@ -90,23 +91,24 @@ struct Invitations {
     func invite(_ name: String, id: UInt64, seconds: Int, kind: InvitationKind) throws(ControllerError) -> JoinDocument
     {
         var document = try check(name, ticket: nil, kind: kind)
-        let others = all.filter { $0.name != name && $0.expires > wall }
-        let ended = all.filter { $0.name != name && $0.expires <= wall }.suffix(Self.maximumEnded)
-        guard others.count < Self.maximumCount else {
+        let active = invitations.filter { $0.name != name && $0.expires > wall }
+        let inactive = invitations.filter { $0.name != name && $0.expires <= wall }.suffix(Self.maximumInactiveCount)
+        guard active.count < Self.maximumActiveCount else {
             throw ControllerError(
-                .conflict, "There are already \(Self.maximumCount) unused invitations. Withdraw one with kv remove NAME"
+                .conflict,
+                "There are already \(Self.maximumActiveCount) unused invitations. Withdraw one with kv remove NAME"
             )
         }
         let invitation = Invitation(
             name: name, id: id, expires: wall + seconds * 1_000, isConfigured: kind == .configured ? true : nil,
             isReplacing: kind == .replacing ? true : nil)
         try store.commit { state, _ in
-            state.invitations = ended + others + [invitation]
-            if state.nodes.count + others.count >= ControllerSettings.maximumNodes {
+            state.invitations = inactive + active + [invitation]
+            if state.nodes.count + active.count >= ControllerSettings.maximumNodes {
                 state.nodes.removeAll(where: isDisposable)
             }
         }
-        let expiry = ControllerClock.text(ofWall: invitation.expires)
+        let expiry = ControllerClock.iso8601Text(ofWallMilliseconds: invitation.expires)
         store.events.log(.invitationChanged, .info, "\(name) is invited to join until \(expiry)")
         (document.invitation, document.expires) = (String(id), expiry)
         return document
@@ -115,66 +117,69 @@ struct Invitations {
     /// Withdraws the invitation for the name.
     /// - Returns: whether the name had an unused invitation.
     func withdraw(_ name: String) throws(ControllerError) -> Bool {
-        guard let index = all.firstIndex(where: { $0.name == name && !$0.isWithdrawn }) else { return false }
-        let withdrawn: Invitation = all[index].withdrawn
+        guard let index = invitations.firstIndex(where: { $0.name == name && !$0.isWithdrawn }) else { return false }
+        let withdrawn: Invitation = invitations[index].withdrawn
         try store.commit { state, _ in state.invitations?[index] = withdrawn }
         store.events.log(.invitationChanged, .info, "The invitation for \(name) was withdrawn")
         return true
     }
 
-    static func removal(of name: String) -> String {
+    static func removalMessage(of name: String) -> String {
         "\(name) was removed from the cluster. Stop the process. To add it as a new node, run kv invite \(name) and "
             + "join with that invitation and an empty data directory, or use kv scale."
     }
 
     /// Whether the heartbeat's sender starts from a configuration file, and has an unexpired invitation for such a
     /// node.
-    func admits(_ heartbeat: Heartbeat) -> Bool {
+    func hasConfiguredInvitation(_ heartbeat: Heartbeat) -> Bool {
         heartbeat.ticket == nil
-            && all.contains { $0.name == heartbeat.name && $0.isConfigured == true && $0.expires > wall }
+            && invitations.contains { $0.name == heartbeat.name && $0.isConfigured == true && $0.expires > wall }
     }
 
     /// Why the node is not entitled to its name: its ticket is not valid, or it was removed and not invited again.
     /// `nil` if it is entitled.
-    func objection(to heartbeat: Heartbeat) -> String? {
+    func rejectionReason(to heartbeat: Heartbeat) -> String? {
         guard let ticket = heartbeat.ticket else {
-            let isInvited: Bool = all.contains { $0.name == heartbeat.name && $0.expires > wall }
+            let isInvited: Bool = invitations.contains { $0.name == heartbeat.name && $0.expires > wall }
             guard view.state.node(named: heartbeat.name)?.isRemoved == true, !isInvited else { return nil }
-            return Self.removal(of: heartbeat.name)
+            return Self.removalMessage(of: heartbeat.name)
         }
-        if let reason = wrongCluster(ticket) { return reason }
-        if let known = view.state.node(named: heartbeat.name) {
+        if let reason = clusterMismatchReason(ticket) { return reason }
+        if let record = view.state.node(named: heartbeat.name) {
             // For a node that was down during a recovery, the recovered state has the incarnation, but not the
             // invitation.
-            if known.incarnation == heartbeat.incarnation { return nil }
-            if known.invitation == ticket.invitation, !known.isRemoved { return nil }
+            if record.incarnation == heartbeat.incarnation { return nil }
+            if record.invitation == ticket.invitation, !record.isRemoved { return nil }
         }
         // `Admission` decides whether the cluster still needs the member that would be replaced.
-        let conflict: String? = replaces(heartbeat.name, ticket) ? nil : unavailable(heartbeat.name, .new)
-        return (conflict ?? invalid(ticket, for: heartbeat.name)).map { "\($0). Then join again with that invitation." }
+        let conflict: String? =
+            isReplacingTicket(heartbeat.name, ticket) ? nil : nameUnavailableReason(heartbeat.name, .new)
+        return (conflict ?? invalidTicketReason(ticket, for: heartbeat.name)).map {
+            "\($0). Then join again with that invitation."
+        }
     }
 
-    private func replaces(_ name: String, _ ticket: JoinTicket?) -> Bool {
-        all.contains { $0.name == name && $0.id == ticket?.invitation && $0.isReplacing == true }
+    private func isReplacingTicket(_ name: String, _ ticket: JoinTicket?) -> Bool {
+        invitations.contains { $0.name == name && $0.id == ticket?.invitation && $0.isReplacing == true }
     }
 
     /// Why a new node must not replace this member; `nil` if it may.
     static func obstacle(toReplacing member: NodeRecord, _ view: ClusterView) -> String? {
-        guard view.isJoined(member.info) else {
+        guard view.joinedByInvitation(member.info) else {
             return "\(member.name) is in the configuration file, and needs no invitation. \(Advice.statusHint)"
         }
         guard !view.detector.isLive(member.id) else {
             return "\(member.name) is running. Stop it before you replace it"
         }
-        return Dispensability.objection(to: .rejoin(doubtedSince: .min), member, view).map {
+        return Dispensability.objection(to: .rejoin(lossNoticedAt: .min), member, view).map {
             "\(member.name) cannot be replaced yet: \($0). \(Advice.statusHint)"
         }
     }
 
     var notes: [String] {
-        all.filter { $0.expires > wall }.map {
+        invitations.filter { $0.expires > wall }.map {
             "\($0.name) is invited but has not joined yet. The invitation expires at "
-                + ControllerClock.text(ofWall: $0.expires)
+                + ControllerClock.iso8601Text(ofWallMilliseconds: $0.expires)
         }
     }
 
@@ -182,24 +187,25 @@ struct Invitations {
     /// rejoining.
     private func isDisposable(_ node: NodeRecord) -> Bool { node.isRemoved && !view.settings.nodes.contains(node.name) }
 
-    private func wrongCluster(_ ticket: JoinTicket) -> String? {
+    private func clusterMismatchReason(_ ticket: JoinTicket) -> String? {
         guard ticket.cluster != view.state.cluster else { return nil }
         return "The node was invited to another cluster (ID \(ticket.cluster)), but this is \(view.state.name) (ID "
             + "\(view.state.cluster)). Check the controller's address, or create a new invitation with kv invite"
     }
 
-    private func unavailable(_ name: String, _ kind: InvitationKind) -> String? {
-        if let known = view.state.node(named: name) {
-            guard !known.isRemoved else { return nil }
-            if kind == .replacing { return Self.obstacle(toReplacing: known, view) }
-            if known.isRemoving {
+    private func nameUnavailableReason(_ name: String, _ kind: InvitationKind) -> String? {
+        if let record = view.state.node(named: name) {
+            guard !record.isRemoved else { return nil }
+            if kind == .replacing { return Self.obstacle(toReplacing: record, view) }
+            if record.isRemoving {
                 return "The node \(name) is being removed. Keep it stopped until kv nodes no longer lists it"
             }
-            return "The name \(name) is taken by the node at \(known.address). Choose another name, or first run kv "
+            return "The name \(name) is taken by the node at \(record.address). Choose another name, or first run kv "
                 + "remove \(name)"
-                + (view.isJoined(known.info) ? ". To replace that node, run kv invite \(name) --replace" : "")
+                + (view.joinedByInvitation(record.info)
+                    ? ". To replace that node, run kv invite \(name) --replace" : "")
         }
-        let wasJoined: Bool = view.clusterMap?.dropped(named: name).map(view.isJoined) ?? false
+        let wasJoined: Bool = view.clusterMap?.dropped(named: name).map(view.joinedByInvitation) ?? false
         if kind == .replacing, view.clusterMap?.dropped(named: name) == nil {
             return "The cluster has no joined node named \(name). Check the name, or invite it without --replace"
         }
@@ -212,14 +218,15 @@ struct Invitations {
         return "The cluster has reached its limit of \(ControllerSettings.maximumNodes) nodes. Remove a node first"
     }
 
-    private func invalid(_ ticket: JoinTicket, for name: String) -> String? {
-        guard let invitation = all.first(where: { $0.name == name && $0.id == ticket.invitation }),
+    private func invalidTicketReason(_ ticket: JoinTicket, for name: String) -> String? {
+        guard let invitation = invitations.first(where: { $0.name == name && $0.id == ticket.invitation }),
             !invitation.isWithdrawn
         else {
             return "The invitation for \(name) was already used, replaced or withdrawn. Create a new one with kv invite"
         }
         guard invitation.expires <= wall else { return nil }
-        return "The invitation for \(name) expired at \(ControllerClock.text(ofWall: invitation.expires)). Create a "
+        return
+            "The invitation for \(name) expired at \(ControllerClock.iso8601Text(ofWallMilliseconds: invitation.expires)). Create a "
             + "new one with kv invite"
     }
 }

@@ -4,13 +4,13 @@ import KVProtocols
 /// Logs rate-limited events about degraded nodes and quarantined replicas.
 struct NodeAlerts {
     /// For each member with a degradation alarm, the time at which the member last reported being degraded.
-    private var degraded: [NodeID: Int] = [:]
+    private var lastDegradedAt: [NodeID: Int] = [:]
     private var quarantineTallies: [NodeID: QuarantineTally] = [:]
 
-    mutating func noteQuarantines(_ heartbeat: Heartbeat, now: Int, events: EventRecorder) {
+    mutating func logQuarantines(_ heartbeat: Heartbeat, now: Int, events: EventRecorder) {
         guard let total = heartbeat.corruption?.quarantines,
             let count = quarantineTallies[heartbeat.node, default: QuarantineTally()]
-                .take(count: total, boot: heartbeat.boot, now: now)
+                .takeUnlogged(count: total, boot: heartbeat.boot, now: now)
         else { return }
         events.log(
             .alarmRaised, .error,
@@ -21,10 +21,10 @@ struct NodeAlerts {
 
     /// Raises an alarm for a degraded node. The alarm is raised again only after the node has been healthy for a while,
     /// because a nearly full disk alternates between full and not full.
-    mutating func noteDegradation(_ heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
+    mutating func updateDegradationAlarm(_ heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
         let (node, name) = (heartbeat.node, heartbeat.name)
         if view.isDegraded(node) {
-            if degraded.updateValue(view.now, forKey: node) == nil {
+            if lastDegradedAt.updateValue(view.now, forKey: node) == nil {
                 events.log(
                     .alarmRaised, .warning,
                     "\(name) is degraded: \(view.healthReasons(of: node).joined(separator: "; ")). It keeps its "
@@ -32,10 +32,10 @@ struct NodeAlerts {
                     code: view.conditions(of: node).first.map { ReasonCode($0.code) },
                     ClusterEvent.Metrics(partitions: view.replicaCount(node)))
             }
-        } else if let last = degraded[node],
+        } else if let last = lastDegradedAt[node],
             !heartbeat.health.ok || view.now - last >= view.settings.failAfterMilliseconds
         {
-            degraded[node] = nil
+            lastDegradedAt[node] = nil
             // If the node has failed instead, a separate event reports that.
             if heartbeat.health.ok { events.log(.alarmCleared, .info, "\(name) is no longer degraded", node: name) }
         }
@@ -43,6 +43,6 @@ struct NodeAlerts {
 
     mutating func forget(_ node: NodeID) {
         quarantineTallies[node] = nil
-        degraded[node] = nil
+        lastDegradedAt[node] = nil
     }
 }

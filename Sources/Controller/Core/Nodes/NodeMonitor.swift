@@ -17,11 +17,11 @@ final class NodeMonitor {
     private(set) var reports: [NodeID: Heartbeat] = [:]
     /// The members that the failure detector considers down because their heartbeats have stopped. See
     /// `HeartbeatReply.silent`.
-    private(set) var silent: [NodeID] = []
-    private(set) var clocks = ClockMonitor()
+    private(set) var silentNodes: [NodeID] = []
+    private(set) var clockMonitor = ClockMonitor()
     private(set) var traffic = ClusterTraffic()
     private var blockages: [NodeID: Blockage] = [:]
-    private var missingLinks: [PeerLink: Int] = [:]
+    private var linkDownSince: [PeerLink: Int] = [:]
     var standbyContext: StandbyContext?
     private var alerts = NodeAlerts()
 
@@ -45,8 +45,8 @@ final class NodeMonitor {
     var view: ClusterView {
         ClusterView(
             settings: settings, now: clock.monotonic(), startedAt: startedAt, state: store.state,
-            clusterMap: store.clusterMap, detector: detector, reports: reports, blockages: blockages,
-            missingLinks: missingLinks, standbyContext: standbyContext)
+            clusterMap: store.clusterMap, detector: detector, heartbeats: reports, blockedEventLoops: blockages,
+            linksMissingSince: linkDownSince, standbyContext: standbyContext)
     }
 
     var invitations: Invitations { Invitations(store: store, view: view, wall: clock.wall()) }
@@ -54,7 +54,7 @@ final class NodeMonitor {
     /// Discards all observations, and restarts failure detection as if every current member had just sent a heartbeat.
     func reset(now: Int) {
         for node in reports.keys { forget(node) }
-        (blockages, missingLinks) = ([:], [:])
+        (blockages, linkDownSince) = ([:], [:])
         detector = FailureDetector(limits: detector.limits)
         for record in store.state.members { detector.watch(record.id, now: now) }
     }
@@ -69,17 +69,19 @@ final class NodeMonitor {
         }
         blockages[heartbeat.node] = nil
         traffic.record(heartbeat, hasJustStarted: hasJustStarted, now: now)
-        clocks.noteClock(heartbeat, clock: clock)
-        alerts.noteQuarantines(heartbeat, now: now, events: store.events)
-        alerts.noteDegradation(heartbeat, view, events: store.events)
+        clockMonitor.recordClockOffset(heartbeat, clock: clock)
+        alerts.logQuarantines(heartbeat, now: now, events: store.events)
+        alerts.updateDegradationAlarm(heartbeat, view, events: store.events)
         backendChanges.recordHeartbeat(heartbeat, view, events: store.events)
-        if let change = detector.heard(heartbeat.node, healthy: heartbeat.health.ok, now: now) { note(change) }
+        if let change = detector.recordHeartbeat(heartbeat.node, healthy: heartbeat.health.ok, now: now) {
+            logChange(change)
+        }
     }
 
     /// Records a heartbeat that a node's watchdog sent to report a blocked event loop. The heartbeat's other fields are
     /// stale, and the heartbeat is no evidence of liveness: the node is still considered failed after `fail_after_ms`.
     /// - Returns: whether the heartbeat was such a report.
-    func noteBlockage(_ heartbeat: Heartbeat, now: Int) -> Bool {
+    func recordBlockage(_ heartbeat: Heartbeat, now: Int) -> Bool {
         guard let condition = heartbeat.conditions?.first(where: { $0.code == .eventLoopBlocked }) else { return false }
         guard let node = store.state.members.first(where: { $0.id == heartbeat.node }),
             heartbeat.cluster == store.state.cluster,
@@ -97,11 +99,11 @@ final class NodeMonitor {
         try backendChanges.requestCompaction(of: name, view, wall: clock.wall())
     }
 
-    func exempt(_ nodes: Set<NodeID>) { detector.exempt = nodes }
+    func setExemptNodes(_ nodes: Set<NodeID>) { detector.exemptNodes = nodes }
 
     func detectFailures(now: Int) {
-        for change in detector.step(now: now) { note(change) }
-        silent = store.state.members.map(\.id).filter {
+        for change in detector.step(now: now) { logChange(change) }
+        silentNodes = store.state.members.map(\.id).filter {
             detector.status(of: $0).map { $0.condition != .up && !$0.isFailing } ?? false
         }
     }
@@ -111,11 +113,11 @@ final class NodeMonitor {
         for node in store.state.members where detector.isLive(node.id) {
             for other in reports[node.id]?.unreachable ?? [] where detector.isLive(other) {
                 let link = PeerLink(from: node.id, to: other)
-                missing[link] = missingLinks[link] ?? now
+                missing[link] = linkDownSince[link] ?? now
             }
         }
-        missingLinks = missing
-        clocks.logSkewChanges(view, events: store.events)
+        linkDownSince = missing
+        clockMonitor.logSkewChanges(view, events: store.events)
     }
 
     func expectStop(of node: NodeID) { detector.expectStop(of: node, now: view.now) }
@@ -125,14 +127,14 @@ final class NodeMonitor {
         detector.forget(node)
         reports[node] = nil
         traffic.forget(node)
-        clocks.forget(node)
+        clockMonitor.forget(node)
         alerts.forget(node)
         backendChanges.forget(node)
         blockages[node] = nil
     }
 
     /// Logs a change that the failure detector noticed.
-    private func note(_ change: FailureDetector.Change) {
+    private func logChange(_ change: FailureDetector.Change) {
         switch change {
         case .failed(let node, let silentFor, let isFailing):
             let name = view.name(of: node)
@@ -151,7 +153,7 @@ final class NodeMonitor {
                 "\(name) is back after \(Wording.duration(downFor)) and holds "
                     + "\(Wording.partitions(view.replicaCount(node)))",
                 node: name, ClusterEvent.Metrics(partitions: view.replicaCount(node), durationMs: downFor))
-        case .replaceDue(let node):
+        case .needsReplacement(let node):
             store.events.logger.debug("re-replication due", metadata: ["kv.node": "\(view.name(of: node))"])
         }
     }

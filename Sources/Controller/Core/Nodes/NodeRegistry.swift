@@ -19,7 +19,7 @@ struct NodeRegistry {
 
     /// Registers a node as a member once it has accepted its new node ID. From now on, any replicas under the node's
     /// previous ID are considered lost.
-    func adopt(_ heartbeat: Heartbeat, id: NodeID, now: Int) throws(ControllerError) {
+    func register(_ heartbeat: Heartbeat, id: NodeID, now: Int) throws(ControllerError) {
         let old = store.state.node(named: heartbeat.name)
         var record = NodeRecord(heartbeat, id: id)
         if let old {
@@ -27,7 +27,7 @@ struct NodeRegistry {
             // directory.
             record.retired = old.retired.filter { $0 != heartbeat.incarnation }
             if old.incarnation != record.incarnation { record.retired.append(old.incarnation) }
-            record.retired.removeFirst(max(0, record.retired.count - NodeRecord.maximumRetired))
+            record.retired.removeFirst(max(0, record.retired.count - NodeRecord.maximumRetiredIncarnations))
             record.isDraining = old.isDraining && !old.isRemoved
             record.isRemoving = old.isRemoving && !old.isRemoved
             record.isRemovalDeferred = record.isRemoving ? old.isRemovalDeferred : nil
@@ -54,13 +54,14 @@ struct NodeRegistry {
             map?.removeDropped(record.name)
         }
         if let old, !old.isRemoved {
-            let former = monitor.reports[old.id]?.backend ?? heartbeat.backend
-            let exchange =
-                former == heartbeat.backend ? "" : " and the backend \(heartbeat.backend) instead of \(former)"
+            let previousBackend = monitor.reports[old.id]?.backend ?? heartbeat.backend
+            let backendChangeText =
+                previousBackend == heartbeat.backend
+                ? "" : " and the backend \(heartbeat.backend) instead of \(previousBackend)"
             monitor.forget(old.id)
             store.events.log(
                 .nodeReplaced, .warning,
-                "\(record.name) rejoined with a different data directory\(exchange). It starts empty with node "
+                "\(record.name) rejoined with a different data directory\(backendChangeText). It starts empty with node "
                     + "ID \(id); the replicas of node ID \(old.id) are lost", node: record.name,
                 ClusterEvent.Metrics(partitions: monitor.view.replicaCount(old.id)))
         } else {
@@ -71,7 +72,7 @@ struct NodeRegistry {
     }
 
     /// Updates the member's node record from its heartbeat, and passes the heartbeat to the monitor.
-    func welcome(_ heartbeat: Heartbeat, now: Int) throws(ControllerError) {
+    func recordHeartbeat(_ heartbeat: Heartbeat, now: Int) throws(ControllerError) {
         guard let index = store.state.nodes.firstIndex(where: { $0.name == heartbeat.name }) else { return }
         let old = store.state.nodes[index]
         var new = old
@@ -94,7 +95,7 @@ struct NodeRegistry {
                 store.events.log(.nodeUp, .info, "\(new.name) restarted (boot \(new.boot))", node: new.name)
             }
         } else if new != old {
-            store.commitLater { $0.nodes[index] = new }
+            store.updateAndSaveLater { $0.nodes[index] = new }
         }
         // A process that already leads partitions may have run for a long time while the controller was down.
         monitor.recordHeartbeat(heartbeat, hasJustStarted: new.boot > old.boot && heartbeat.leading.isEmpty, now: now)

@@ -5,16 +5,16 @@ struct QuarantineTally {
     private static let intervalMilliseconds = 5_000
 
     private var boot: UInt64 = 0
-    private var announced: UInt64 = 0
-    private var quietUntil = Int.min
+    private var loggedCount: UInt64 = 0
+    private var nextEventAt = Int.min
 
     /// Takes the node's current quarantine counter, and marks the new quarantines as logged.
     /// - Returns: the number of quarantines to log now; `nil` if there are no new ones, or if the last event was too
     ///   recent.
-    mutating func take(count: UInt64, boot: UInt64, now: Int) -> UInt64? {
-        if boot != self.boot { (self.boot, announced) = (boot, 0) }
-        guard count > announced, now >= quietUntil else { return nil }
-        defer { (announced, quietUntil) = (count, now + Self.intervalMilliseconds) }
-        return count - announced
+    mutating func takeUnlogged(count: UInt64, boot: UInt64, now: Int) -> UInt64? {
+        if boot != self.boot { (self.boot, loggedCount) = (boot, 0) }
+        guard count > loggedCount, now >= nextEventAt else { return nil }
+        defer { (loggedCount, nextEventAt) = (count, now + Self.intervalMilliseconds) }
+        return count - loggedCount
     }
 }

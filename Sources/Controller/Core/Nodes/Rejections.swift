@@ -11,7 +11,7 @@ struct Rejections {
         var reason: String
         var process: (incarnation: UInt64, boot: UInt64, address: String)
         var rejectedAt: Int
-        var logged: [String]
+        var loggedReasons: [String]
         var isDuplicate: Bool
         var isLastHeartbeatRejected = true
     }
@@ -23,7 +23,7 @@ struct Rejections {
 
     /// The rejection reason to show in the API's responses. If two processes use the name, the reason is returned even
     /// when the latest heartbeat was accepted.
-    func displayed(_ name: String) -> String? {
+    func displayedReason(_ name: String) -> String? {
         self[name] ?? incidents[name].flatMap { $0.isDuplicate ? $0.reason : nil }
     }
 
@@ -31,13 +31,13 @@ struct Rejections {
 
     /// Records a rejected heartbeat.
     /// - Returns: whether the reason is new in this incident.
-    mutating func reject(_ heartbeat: Heartbeat, _ reason: String, now: Int) -> Bool {
+    mutating func recordRejection(_ heartbeat: Heartbeat, _ reason: String, now: Int) -> Bool {
         let old = incidents[heartbeat.name]
-        let logged = old?.logged ?? []
-        let isNew = !logged.contains(reason) && logged.count < Self.maximumEventsPerIncident
+        let loggedReasons = old?.loggedReasons ?? []
+        let isNew = !loggedReasons.contains(reason) && loggedReasons.count < Self.maximumEventsPerIncident
         incidents[heartbeat.name] = Incident(
             reason: reason, process: (heartbeat.incarnation, heartbeat.boot, heartbeat.address), rejectedAt: now,
-            logged: isNew ? logged + [reason] : logged,
+            loggedReasons: isNew ? loggedReasons + [reason] : loggedReasons,
             isDuplicate: old.map { $0.isDuplicate || !$0.isLastHeartbeatRejected } ?? false)
         return isNew
     }
@@ -45,7 +45,7 @@ struct Rejections {
     /// Records an accepted heartbeat.
     /// - Returns: whether the heartbeat ends an incident. It does if it comes from the process that was rejected, or if
     ///   no heartbeat has been rejected for `quietPeriod` milliseconds.
-    mutating func accept(_ heartbeat: Heartbeat, now: Int, quietPeriod: Int) -> Bool {
+    mutating func recordAcceptance(_ heartbeat: Heartbeat, now: Int, quietPeriod: Int) -> Bool {
         guard let incident = incidents[heartbeat.name] else { return false }
         let isSameProcess = incident.process == (heartbeat.incarnation, heartbeat.boot, heartbeat.address)
         guard isSameProcess || now - incident.rejectedAt >= quietPeriod else {

@@ -14,9 +14,9 @@ struct RolloutCheck {
     private let node: NodeID
     /// The nodes that may be stopped next, with their names. Nodes that are already down are excluded.
     private let candidates: [NodeID: String]
-    private let working: Set<NodeID>
+    private let workingNodes: Set<NodeID>
     /// How many replicas each partition should have.
-    private let replicas: Int
+    private let targetReplicaCount: Int
 
     /// The rollout status for the heartbeat's reply. `nil` unless the node has requested the status, or is being
     /// removed. Such a node must stop accepting clients, because it is about to be rejected.
@@ -32,19 +32,21 @@ struct RolloutCheck {
     private init(_ view: ClusterView, node: NodeID, next name: String?) {
         self.view = view
         self.node = node
-        replicas = min(view.clusterMap?.policy.replicas ?? 0, PolicyStatus(view: view).replicaCapacity)
-        let working: Set<NodeID> = Set(
+        targetReplicaCount = min(view.clusterMap?.policy.replicas ?? 0, PolicyStatus(view: view).replicaCapacity)
+        let workingNodes: Set<NodeID> = Set(
             view.state.members.map(\.id).filter { id in
-                guard let report = view.reports[id], report.isStopping != true else { return false }
+                guard let report = view.heartbeats[id], report.isStopping != true else { return false }
                 return view.detector.status(of: id)?.condition == .up && !view.isUnresponsive(id)
             })
-        self.working = working
+        self.workingNodes = workingNodes
         // If every node waited for all other nodes, none would be ready while one node is missing. The first node to
         // become ready therefore does not wait for the other nodes.
-        let isAnyNext: Bool =
-            name == Rollout.anyNode && working.contains { $0 != node && view.reports[$0]?.rollout == nil }
+        let mayStopAnyNode: Bool =
+            name == Rollout.anyNode && workingNodes.contains { $0 != node && view.heartbeats[$0]?.rollout == nil }
         candidates = view.state.members.reduce(into: [:]) { candidates, member in
-            guard member.name == name || isAnyNext && member.id != node, view.detector.isLive(member.id) else { return }
+            guard member.name == name || mayStopAnyNode && member.id != node, view.detector.isLive(member.id) else {
+                return
+            }
             candidates[member.id] = member.name
         }
     }
@@ -53,7 +55,7 @@ struct RolloutCheck {
     /// without the next node. O(partitions).
     private func obstacle() -> String? {
         guard let map = view.clusterMap else { return "there is no cluster map yet" }
-        if let peer = working.sorted().first(where: { isUnlinked($0) }) {
+        if let peer = workingNodes.sorted().first(where: { isDisconnected($0) }) {
             return "this node and \(view.name(of: peer)) are not connected"
         }
         let members: Set<NodeID> = Set(view.state.members.map(\.id))
@@ -68,17 +70,17 @@ struct RolloutCheck {
                 return "\(next.name) cannot stop, because the controller's replica on \(view.name(of: missing)) is down"
             }
         }
-        let lost: [NodeID] = view.state.former.filter { $0.name == view.name(of: node) }.map(\.id)
-        let rebuilding: Int = map.partitions.count { partition in lost.contains(where: partition.contains) }
-        guard rebuilding == 0 else {
-            return "this node lost its data, and is rebuilding \(Wording.partitions(rebuilding))"
+        let formerIDs: [NodeID] = view.state.former.filter { $0.name == view.name(of: node) }.map(\.id)
+        let rebuildingCount: Int = map.partitions.count { partition in formerIDs.contains(where: partition.contains) }
+        guard rebuildingCount == 0 else {
+            return "this node lost its data, and is rebuilding \(Wording.partitions(rebuildingCount))"
         }
         return view.leaders().enumerated().lazy.compactMap { obstacle(in: $0, of: map, leader: $1) }.first
     }
 
     private func obstacle(in index: Int, of map: ClusterMap, leader: LeaderReport?) -> String? {
         let partition: Membership = map.partitions[index]
-        var needed: [NodeID] = []
+        var requiredReplicas: [NodeID] = []
         let nextNodes: [Candidate] = candidates(in: partition)
         for next in nextNodes {
             if let missing = missingReplica(of: partition, besides: next) {
@@ -86,25 +88,25 @@ struct RolloutCheck {
                     "\(next.name) cannot stop, because partition \(index) lacks its replica on \(view.name(of: missing))"
             }
             // A cluster that has just grown from one node must not be treated as replicated yet.
-            guard min(partition.members.count, partition.previous?.count ?? .max) >= replicas else {
+            guard min(partition.members.count, partition.previous?.count ?? .max) >= targetReplicaCount else {
                 return "\(next.name) cannot stop, because replicas are being added to partition \(index)"
             }
-            needed += partition.everyone.filter { working.contains($0) && $0 != next.id }
+            requiredReplicas += partition.everyone.filter { workingNodes.contains($0) && $0 != next.id }
         }
         if nextNodes.isEmpty, partition.contains(node),
-            partition.canWork(with: partition.everyone.filter(working.contains), policy: map.unsizedPolicy)
+            partition.canWork(with: partition.everyone.filter(workingNodes.contains), policy: map.unsizedPolicy)
         {
-            needed = [node]
+            requiredReplicas = [node]
         }
-        guard !needed.isEmpty else { return nil }
-        if let corrupt = needed.first(where: { view.isQuarantined($0, in: index) }) {
+        guard !requiredReplicas.isEmpty else { return nil }
+        if let corrupt = requiredReplicas.first(where: { view.isQuarantined($0, in: index) }) {
             return "the replica of partition \(index) on \(view.name(of: corrupt)) is quarantined"
         }
         guard let leader else { return "partition \(index) has no leader" }
         // A move can take hours, and its old replicas keep their votes until it ends.
         guard !partition.isJoint else { return nil }
         guard leader.isSynced else { return "the replicas of partition \(index) are still synchronizing" }
-        return needed.first(where: leader.lagging.contains).map {
+        return requiredReplicas.first(where: leader.laggingMembers.contains).map {
             "\(view.name(of: $0)) lags behind in partition \(index)"
         }
     }
@@ -116,11 +118,11 @@ struct RolloutCheck {
     /// A replica of the partition that is not working, if any. The next node's replica is ignored, even if it is listed
     /// under a former ID of that node, whose data directory was lost.
     private func missingReplica(of partition: Membership, besides next: Candidate) -> NodeID? {
-        partition.everyone.first { !working.contains($0) && view.name(of: $0) != next.name }
+        partition.everyone.first { !workingNodes.contains($0) && view.name(of: $0) != next.name }
     }
 
-    private func isUnlinked(_ peer: NodeID) -> Bool {
-        view.reports[node]?.unreachable?.contains(peer) == true
-            || view.reports[peer]?.unreachable?.contains(node) == true
+    private func isDisconnected(_ peer: NodeID) -> Bool {
+        view.heartbeats[node]?.unreachable?.contains(peer) == true
+            || view.heartbeats[peer]?.unreachable?.contains(node) == true
     }
 }

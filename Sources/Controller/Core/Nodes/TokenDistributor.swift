@@ -9,30 +9,30 @@ struct TokenDistributor {
     /// The ledger merged from the processes' reports. It is available while the controller's state is lost or
     /// read-only, so that `kv recover` accepts the current tokens, and it is saved once the state is writable again.
     /// Merging is monotonic, so the ledger may be sent before it is saved.
-    private var collected: TokenLedger?
+    private var collectedLedger: TokenLedger?
     /// The token report of the controller process itself, if the controller is separate.
-    private var own: TokenReport?
+    private var controllerReport: TokenReport?
     private var isFull = false
-    private var nextSave = Int.min
+    private var nextSaveAt = Int.min
 
     init(store: StateStore) { self.store = store }
 
-    private var ledger: TokenLedger? { collected?.merging(store.state.tokens) ?? store.state.tokens }
+    private var ledger: TokenLedger? { collectedLedger?.merging(store.state.tokens) ?? store.state.tokens }
     private var supportsClusterTokens: Bool { store.clusterMap?.level ?? 0 >= ClusterLevel.enrollment }
 
     /// The revocations to send to a rejected or removed node, which needs them because it still serves local reads of
     /// its data.
     func revocations(for heartbeat: Heartbeat, _ view: ClusterView) -> TokenLedger? {
-        guard let report = heartbeat.tokens, !view.isForeign(heartbeat), let ledger, !ledger.revoked.isEmpty,
+        guard let report = heartbeat.tokens, !view.isFromAnotherCluster(heartbeat), let ledger, !ledger.revoked.isEmpty,
             ledger.digest != report.digest
         else { return nil }
         return TokenLedger(revoked: ledger.revoked)
     }
 
-    mutating func exchange(own report: TokenReport) -> TokenLedger? {
+    mutating func exchange(controllerReport report: TokenReport) -> TokenLedger? {
         // Once an embedded controller has taken over, do not track the separate controller's report, because that
         // process may be stopped at any time.
-        if store.clusterMap?.system == nil { own = report }
+        if store.clusterMap?.system == nil { controllerReport = report }
         return exchange(report)
     }
 
@@ -43,21 +43,21 @@ struct TokenDistributor {
         let current = ledger ?? TokenLedger()
         var merged = current.merging(report.ledger)
         if merged.digest != current.digest {
-            isFull = merged.size > TokenLedger.maximumSize
+            isFull = merged.encodedBytes > TokenLedger.maximumEncodedBytes
             if isFull {
                 let revoked = Set(current.tokens.map(\.fingerprint)).intersection(merged.revoked)
                 merged = current.merging(TokenLedger(revoked: Array(revoked)))
             }
         }
-        collected = merged
+        collectedLedger = merged
         return merged.digest == report.digest ? nil : merged
     }
 
     mutating func saveIfDue(now: Int) {
-        guard supportsClusterTokens, !store.isReadOnly, now >= nextSave, let ledger,
+        guard supportsClusterTokens, !store.isReadOnly, now >= nextSaveAt, let ledger,
             ledger.digest != store.state.tokens?.digest
         else { return }
-        nextSave = now + 1_000
+        nextSaveAt = now + 1_000
         do {
             try save(ledger)
         } catch {
@@ -75,7 +75,7 @@ struct TokenDistributor {
         guard next.tokens.contains(where: { $0.rights == "admin" }) else {
             throw ControllerError(.conflict, "This would leave no admin token. Add another admin token first")
         }
-        guard token == nil || next.size <= TokenLedger.maximumSize else {
+        guard token == nil || next.encodedBytes <= TokenLedger.maximumEncodedBytes else {
             throw ControllerError(.conflict, Self.fullMessage)
         }
         try save(next)
@@ -88,7 +88,9 @@ struct TokenDistributor {
         guard next.tokens.contains(where: { $0.rights == "admin" }) else {
             throw ControllerError(.conflict, "This would leave no admin token. Add another admin token first")
         }
-        guard next.size <= TokenLedger.maximumSize else { throw ControllerError(.conflict, Self.fullMessage) }
+        guard next.encodedBytes <= TokenLedger.maximumEncodedBytes else {
+            throw ControllerError(.conflict, Self.fullMessage)
+        }
         try save(next)
     }
 
@@ -97,11 +99,11 @@ struct TokenDistributor {
             tokens: try currentLedger(view).tokens.map {
                 .init(name: $0.name, rights: $0.rights, prefix: $0.prefix, id: $0.fingerprint)
             },
-            lagging: lagging(view))
+            lagging: laggingProcessNames(view))
     }
 
     func notes(_ view: ClusterView) -> [String] {
-        let names = lagging(view)
+        let names = laggingProcessNames(view)
         guard !names.isEmpty else { return [] }
         let note =
             "The latest token changes are not confirmed by \(names.joined(separator: ", ")), where revoked tokens may "
@@ -110,14 +112,14 @@ struct TokenDistributor {
     }
 
     private static let fullMessage =
-        "The token list has reached its limit of \(TokenLedger.maximumSize >> 10) KiB. Revoke unused tokens"
+        "The token list has reached its limit of \(TokenLedger.maximumEncodedBytes >> 10) KiB. Revoke unused tokens"
 
-    private func lagging(_ view: ClusterView) -> [String] {
+    private func laggingProcessNames(_ view: ClusterView) -> [String] {
         // If no process has sent a report, security has been disabled since the ledger was saved.
-        guard collected != nil, let digest = ledger?.digest else { return [] }
+        guard collectedLedger != nil, let digest = ledger?.digest else { return [] }
         func lags(_ report: TokenReport?) -> Bool { report?.digest != digest || report?.saved != true }
-        return view.state.members.filter { lags(view.reports[$0.id]?.tokens) }.map(\.name).sorted()
-            + (own != nil && lags(own) ? ["controller"] : [])
+        return view.state.members.filter { lags(view.heartbeats[$0.id]?.tokens) }.map(\.name).sorted()
+            + (controllerReport != nil && lags(controllerReport) ? ["controller"] : [])
     }
 
     func currentLedger(_ view: ClusterView) throws(ControllerError) -> TokenLedger {
@@ -137,7 +139,7 @@ struct TokenDistributor {
     private mutating func save(_ next: TokenLedger) throws(ControllerError) {
         let (old, new) = (Set(store.state.tokens?.tokens ?? []), Set(next.tokens))
         try store.commit { state, _ in state.tokens = next }
-        collected = next
+        collectedLedger = next
         for (verb, tokens) in [("revoked", old.subtracting(new)), ("added", new.subtracting(old))] where !tokens.isEmpty
         {
             let names = tokens.map(\.name).sorted().prefix(10).joined(separator: ", ")

@@ -12,14 +12,14 @@ struct TrafficHistory {
 
         /// Aggregates several samples of one node, or the samples of several nodes. Rates are summed if `summing` is
         /// set, and otherwise averaged. Latencies and disk usage take the maximum.
-        func join(_ values: some Sequence<Float>, summing: Bool) -> Float {
-            let known = values.filter { !$0.isNaN }
-            guard !known.isEmpty else { return .nan }
+        func aggregate(_ values: some Sequence<Float>, summing: Bool) -> Float {
+            let validValues = values.filter { !$0.isNaN }
+            guard !validValues.isEmpty else { return .nan }
             switch self {
             case .writes, .reads, .refused, .unknown:
-                let sum = known.reduce(0, +)
-                return summing ? sum : sum / Float(known.count)
-            case .writeMilliseconds, .readMilliseconds, .disk: return known.max() ?? .nan
+                let sum = validValues.reduce(0, +)
+                return summing ? sum : sum / Float(validValues.count)
+            case .writeMilliseconds, .readMilliseconds, .disk: return validValues.max() ?? .nan
             }
         }
     }
@@ -31,7 +31,7 @@ struct TrafficHistory {
     private static let maximumReportInterval = 60_000
 
     private var rings = TrafficHistory.scales.map { SampleRing(count: $0.count) }
-    private var last: (traffic: Traffic, boot: UInt64, at: Int)?
+    private var lastReport: (traffic: Traffic, boot: UInt64, at: Int)?
 
     /// The node's disk usage in its last report.
     private(set) var disk: Traffic.Disk?
@@ -42,27 +42,31 @@ struct TrafficHistory {
         disk = traffic.disk
         let step = Self.scales[0].step
         // A second sample within one step would be overwritten, so its requests are counted in the next step's sample.
-        if let last, last.boot == boot, last.at / step == now / step { return }
-        defer { last = (traffic, boot, now) }
-        guard let last, last.boot == boot, now > last.at, now - last.at <= Self.maximumReportInterval,
-            let sample = Self.sample(from: last.traffic, to: traffic, milliseconds: now - last.at)
+        if let lastReport, lastReport.boot == boot, lastReport.at / step == now / step { return }
+        defer { lastReport = (traffic, boot, now) }
+        guard let lastReport, lastReport.boot == boot, now > lastReport.at,
+            now - lastReport.at <= Self.maximumReportInterval,
+            let sample = Self.sample(from: lastReport.traffic, to: traffic, milliseconds: now - lastReport.at)
         else { return }
-        for bucket in (last.at / step + 1)...(now / step) { rings[0].set(bucket, sample) }
+        for bucket in (lastReport.at / step + 1)...(now / step) { rings[0].set(bucket, sample) }
         // Recompute each coarser sample from the finer samples that it covers so far.
         for scale in 1..<rings.count {
             let ratio = Self.scales[scale].step / Self.scales[scale - 1].step
             let bucket = now / Self.scales[scale].step
-            let parts = (bucket * ratio..<(bucket + 1) * ratio).map { rings[scale - 1].sample(at: $0) }
+            let finerSamples = (bucket * ratio..<(bucket + 1) * ratio).map { rings[scale - 1].sample(at: $0) }
             rings[scale].set(
-                bucket, Series.allCases.map { series in series.join(parts.map { $0[series.rawValue] }, summing: false) }
+                bucket,
+                Series.allCases.map { series in
+                    series.aggregate(finerSamples.map { $0[series.rawValue] }, summing: false)
+                }
             )
         }
     }
 
     /// The samples of a scale up to now, oldest first; NaN where nothing is known.
     func samples(scale: Int, now: Int) -> [[Float]] {
-        let newest = now / Self.scales[scale].step
-        return (newest - Self.scales[scale].count + 1...newest).map { rings[scale].sample(at: $0) }
+        let newestBucket = now / Self.scales[scale].step
+        return (newestBucket - Self.scales[scale].count + 1...newestBucket).map { rings[scale].sample(at: $0) }
     }
 
     /// The sample for the interval between two reports. `nil` if the totals have decreased, which means that they come
@@ -79,20 +83,20 @@ struct TrafficHistory {
             rates.append(Float(new.reduce(0, &+) &- old.reduce(0, &+)) / seconds)
         }
         return rates + [
-            percentile(old.writes, new.writes), percentile(old.reads, new.reads),
+            p99Milliseconds(old.writes, new.writes), p99Milliseconds(old.reads, new.reads),
             new.disk.map { Float($0.usedShare) } ?? .nan,
         ]
     }
 
     /// The upper bound of the histogram bucket that contains the p99 of the new operations; NaN if there are none.
-    private static func percentile(_ old: [UInt64], _ new: [UInt64]) -> Float {
+    private static func p99Milliseconds(_ old: [UInt64], _ new: [UInt64]) -> Float {
         let counts = zip(old, new).map { $1 - $0 }
-        let all = counts.reduce(0, +)
-        guard all > 0 else { return .nan }
-        var seen: UInt64 = 0
+        let total = counts.reduce(0, +)
+        guard total > 0 else { return .nan }
+        var cumulativeCount: UInt64 = 0
         for (step, count) in counts.enumerated() {
-            seen += count
-            guard seen * 100 < all * 99 else {
+            cumulativeCount += count
+            guard cumulativeCount * 100 < total * 99 else {
                 return Float(Traffic.stepMilliseconds[min(step, Traffic.stepMilliseconds.count - 1)])
             }
         }
@@ -102,34 +106,34 @@ struct TrafficHistory {
 
 /// The newest samples of one scale, indexed by `bucket`, which is the time divided by the scale's step.
 private struct SampleRing {
-    private static let width = TrafficHistory.Series.allCases.count
+    private static let valuesPerSample = TrafficHistory.Series.allCases.count
 
     private let count: Int
     private var values: [Float]
-    private var newest: Int?
+    private var newestBucket: Int?
 
     init(count: Int) {
         self.count = count
-        values = [Float](repeating: .nan, count: count * Self.width)
+        values = [Float](repeating: .nan, count: count * Self.valuesPerSample)
     }
 
     mutating func set(_ bucket: Int, _ sample: [Float]) {
-        let before = newest ?? bucket - 1
+        let before = newestBucket ?? bucket - 1
         for skipped in max(before + 1, bucket - count + 1)..<max(before + 1, bucket) { write(skipped, nil) }
         write(bucket, sample)
-        newest = max(before, bucket)
+        newestBucket = max(before, bucket)
     }
 
     func sample(at bucket: Int) -> [Float] {
-        guard let newest, bucket >= 0, bucket <= newest, bucket > newest - count else {
-            return [Float](repeating: .nan, count: Self.width)
+        guard let newestBucket, bucket >= 0, bucket <= newestBucket, bucket > newestBucket - count else {
+            return [Float](repeating: .nan, count: Self.valuesPerSample)
         }
-        let start = bucket % count * Self.width
-        return Array(values[start..<start + Self.width])
+        let start = bucket % count * Self.valuesPerSample
+        return Array(values[start..<start + Self.valuesPerSample])
     }
 
     private mutating func write(_ bucket: Int, _ sample: [Float]?) {
-        let start = bucket % count * Self.width
-        for index in 0..<Self.width { values[start + index] = sample?[index] ?? .nan }
+        let start = bucket % count * Self.valuesPerSample
+        for index in 0..<Self.valuesPerSample { values[start + index] = sample?[index] ?? .nan }
     }
 }

@@ -24,10 +24,10 @@ struct Recovery {
     /// The current round of a recovery in progress.
     private var currentRound: RecoveryRound?
     /// The reason for which the recovery alarm is currently raised.
-    private var announced: RecoveryNeed?
+    private var alarmReason: RecoveryNeed?
     /// The checksums of the newest maps that this process has published, oldest first.
-    private var published: [(epoch: UInt64, checksum: UInt32)] = []
-    private static let maximumPublished = 32
+    private var publishedChecksums: [(epoch: UInt64, checksum: UInt32)] = []
+    private static let maximumPublishedChecksums = 32
 
     // MARK: Detection
 
@@ -39,7 +39,7 @@ struct Recovery {
         if let conflict { return conflict }
         // If the controller has a map and its members send heartbeats, the senders from another cluster are the ones at
         // fault, and are rejected.
-        guard !foreignNodes.isEmpty, view.clusterMap == nil || view.reports.isEmpty else { return nil }
+        guard !foreignNodes.isEmpty, view.clusterMap == nil || view.heartbeats.isEmpty else { return nil }
         return .unknownCluster(nodes: foreignNodes.sorted())
     }
 
@@ -48,46 +48,47 @@ struct Recovery {
     /// If the sender's `standing` (trust level) does not permit `.reportState`, the heartbeat is not evidence. It is
     /// still recorded for a later recovery, because a lost or outdated state does not list the nodes that have joined
     /// since. If the sender is a member, the other nodes' reports will confirm its membership.
-    mutating func compare(
+    mutating func compareWithStoredState(
         _ heartbeat: Heartbeat, as standing: Standing, _ view: ClusterView, now: Int, events: EventRecorder
     ) {
-        let (name, isWitness) = (heartbeat.name, standing.permits(.reportState))
-        guard isWitness || heartbeat.mapEpoch > 0, !isDisplaced(heartbeat, view),
-            lastHeartbeats[name] != nil || lastHeartbeats.count < ControllerSettings.maximumNodes * (isWitness ? 2 : 1)
+        let (name, isTrusted) = (heartbeat.name, standing.permits(.reportState))
+        guard isTrusted || heartbeat.mapEpoch > 0, !isNameTakenOver(heartbeat, view),
+            lastHeartbeats[name] != nil || lastHeartbeats.count < ControllerSettings.maximumNodes * (isTrusted ? 2 : 1)
         else { return }
-        lastHeartbeats[name] = Vetting.Sender(heartbeat: heartbeat, standing: standing, at: now)
-        if isWitness, heartbeat.cluster == view.state.cluster { noteMap(of: heartbeat, view) }
+        lastHeartbeats[name] = Vetting.Sender(heartbeat: heartbeat, standing: standing, receivedAt: now)
+        if isTrusted, heartbeat.cluster == view.state.cluster { detectMapConflict(of: heartbeat, view) }
         // Any evidence of an existing cluster keeps a controller without a map from creating another.
-        let isForeignNode: Bool = view.isForeign(heartbeat) && (isWitness || view.clusterMap == nil)
+        let isForeignNode: Bool = view.isFromAnotherCluster(heartbeat) && (isTrusted || view.clusterMap == nil)
         if isForeignNode { foreignNodes.insert(name) } else { foreignNodes.remove(name) }
         foreignNodesSince = foreignNodes.isEmpty ? nil : foreignNodesSince ?? now
-        announceNeed(view, now: now, events: events)
+        updateAlarm(view, now: now, events: events)
     }
 
     /// Whether a process with a newer certificate is using the sender's name. Without a map, the certificate is the
     /// only sign that the name was reused.
-    private func isDisplaced(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
-        guard let other = lastHeartbeats[heartbeat.name], view.now - other.at < view.settings.failAfterMilliseconds,
+    private func isNameTakenOver(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
+        guard let other = lastHeartbeats[heartbeat.name],
+            view.now - other.receivedAt < view.settings.failAfterMilliseconds,
             other.heartbeat.incarnation != heartbeat.incarnation
         else { return false }
         return heartbeat.certificateStart ?? .max < other.heartbeat.certificateStart ?? .min
     }
 
-    private mutating func noteMap(of heartbeat: Heartbeat, _ view: ClusterView) {
+    private mutating func detectMapConflict(of heartbeat: Heartbeat, _ view: ClusterView) {
         guard conflict == nil else { return }
-        let ours = view.clusterMap?.epoch ?? 0
-        if let fence = heartbeat.holdings?.fence, fence > ours, currentRound == nil {
-            conflict = .unfinished(nodes: [heartbeat.name])
-        } else if heartbeat.mapEpoch > ours {
-            conflict = .oldDirectory(node: heartbeat.name, theirs: heartbeat.mapEpoch, ours: ours)
-        } else if let map = view.clusterMap, let theirs = heartbeat.mapChecksum {
-            if published.last?.epoch != map.epoch {
-                published.append((map.epoch, map.checksum))
-                if published.count > Self.maximumPublished { published.removeFirst() }
+        let controllerEpoch = view.clusterMap?.epoch ?? 0
+        if let fence = heartbeat.holdings?.fence, fence > controllerEpoch, currentRound == nil {
+            conflict = .interrupted(nodes: [heartbeat.name])
+        } else if heartbeat.mapEpoch > controllerEpoch {
+            conflict = .outdatedDirectory(node: heartbeat.name, theirs: heartbeat.mapEpoch, ours: controllerEpoch)
+        } else if let map = view.clusterMap, let nodeChecksum = heartbeat.mapChecksum {
+            if publishedChecksums.last?.epoch != map.epoch {
+                publishedChecksums.append((map.epoch, map.checksum))
+                if publishedChecksums.count > Self.maximumPublishedChecksums { publishedChecksums.removeFirst() }
             }
-            let known = published.last { $0.epoch == heartbeat.mapEpoch }
-            if let known, known.checksum != theirs {
-                conflict = .otherMap(node: heartbeat.name, epoch: heartbeat.mapEpoch)
+            let entry = publishedChecksums.last { $0.epoch == heartbeat.mapEpoch }
+            if let entry, entry.checksum != nodeChecksum {
+                conflict = .conflictingMap(node: heartbeat.name, epoch: heartbeat.mapEpoch)
             }
         }
     }
@@ -95,16 +96,16 @@ struct Recovery {
     /// Raises the recovery alarm once, and clears it when no recovery is needed any longer. An alarm about foreign
     /// nodes waits for one heartbeat interval, because just after a start, the first heartbeat may come from a foreign
     /// node although members are running too.
-    private mutating func announceNeed(_ view: ClusterView, now: Int, events: EventRecorder) {
+    private mutating func updateAlarm(_ view: ClusterView, now: Int, events: EventRecorder) {
         let need = need(view)
         guard need != .inProgress, need != .noController else { return }
-        if let need, announced == nil {
+        if let need, alarmReason == nil {
             guard conflict != nil || now - (foreignNodesSince ?? now) >= view.settings.heartbeatMilliseconds
             else { return }
-            announced = need
+            alarmReason = need
             events.log(.alarmRaised, .error, need.reason, code: .recoveryNeeded)
-        } else if need == nil, announced != nil {
-            announced = nil
+        } else if need == nil, alarmReason != nil {
+            alarmReason = nil
             events.log(.alarmCleared, .info, "The controller's state matches the nodes again", code: .recoveryNeeded)
         }
     }
@@ -117,7 +118,7 @@ struct Recovery {
         return foreignNodes.sorted().compactMap { name in
             // Forward only to trusted senders, because forwarded requests carry the clients' tokens.
             guard let sender = lastHeartbeats[name], sender.standing.permits(.reportState),
-                now - sender.at < view.settings.failAfterMilliseconds
+                now - sender.receivedAt < view.settings.failAfterMilliseconds
             else { return nil }
             return NodeEndpoint(name: name, address: sender.heartbeat.address)
         }
@@ -126,7 +127,8 @@ struct Recovery {
     /// The last heartbeat of a node that belongs to another cluster. `nil` unless a recovery is needed, because only
     /// then may the controller's state be the cause of the mismatch.
     func foreignNode(_ name: String, _ view: ClusterView) -> (heartbeat: Heartbeat, at: Int)? {
-        need(view) != nil && foreignNodes.contains(name) ? lastHeartbeats[name].map { ($0.heartbeat, $0.at) } : nil
+        need(view) != nil && foreignNodes.contains(name)
+            ? lastHeartbeats[name].map { ($0.heartbeat, $0.receivedAt) } : nil
     }
 
     /// Why `kv recover` is needed; empty when it isn't.
@@ -152,13 +154,13 @@ struct Recovery {
     mutating func begin(_ request: RecoveryRequest, _ view: ClusterView) throws(ControllerError) {
         guard currentRound == nil else { throw ControllerError(.conflict, "A recovery is already in progress.") }
         currentRound = RecoveryRound(
-            request: request, cluster: try clusterToRecover(request, view), fence: 0, begunAt: view.now)
+            request: request, cluster: try clusterToRecover(request, view), fence: 0, startedAt: view.now)
     }
 
     /// Records the node's response to the current round. If the node has not responded yet, returns a reply that
     /// requests its state.
     mutating func stateRequest(to heartbeat: Heartbeat, _ view: ClusterView) -> HeartbeatReply? {
-        guard let sender = lastHeartbeats[heartbeat.name], !isDisplaced(heartbeat, view) else { return nil }
+        guard let sender = lastHeartbeats[heartbeat.name], !isNameTakenOver(heartbeat, view) else { return nil }
         return currentRound?.stateRequest(to: heartbeat, as: sender.standing, view)
     }
 
@@ -167,39 +169,41 @@ struct Recovery {
         throws(ControllerError) -> Progress
     {
         guard let round = currentRound else { throw ControllerError(.conflict, "No recovery is in progress.") }
-        guard round.isOver(senderNames: senderNames(of: round.cluster, view), view) else { return .waiting }
+        guard round.isFinished(senderNames: senderNames(of: round.cluster, view), view) else { return .waiting }
         let vetting = Vetting(
             // Include every node that was up when the round began. A node that claims data must not drop out of the
             // plan because its heartbeats stop during the round.
-            round, senders: senders(of: round.cluster, view, upAt: round.begunAt),
-            own: view.state.cluster == round.cluster ? view.clusterMap : nil)
+            round, senders: senders(of: round.cluster, view, upAt: round.startedAt),
+            controllerMap: view.state.cluster == round.cluster ? view.clusterMap : nil)
         try validateResponders(round, vetting, view)
-        var draft = try RecoveryDrafter(view: view, isNeeded: !reasons(view, admission).isEmpty).draft(
+        var draft = try RecoveryDrafter(view: view, isRecoveryNeeded: !reasons(view, admission).isEmpty).draft(
             round, vetting, random: &random)
-        let empty: [String] = senderNames(of: 0, view)
-        for (index, node) in draft.response.nodes.enumerated() where node.state == .silent && empty.contains(node.name)
-        {
-            draft.response.nodes[index].empty = true
+        let emptyNodeNames: [String] = senderNames(of: 0, view)
+        for (index, node) in draft.document.nodes.enumerated()
+        where node.state == .silent && emptyNodeNames.contains(node.name) {
+            draft.document.nodes[index].empty = true
         }
-        let advice = PlanAdvice(draft.response, round.request)
+        let advice = PlanAdvice(draft.document, round.request)
         if round.request.isRehearsal {
             currentRound = nil
-            draft.response.advice = advice.steps()
-            return .dryRun(draft.response)
+            draft.document.advice = advice.stepsBeforeRecovery()
+            return .dryRun(draft.document)
         }
         try vetting.requireDecisions(round.request)
         try draft.check(round.request)
         guard round.fence > 0 else {
             // The fence is so far above the highest reported epoch that no existing epoch comes close to it, not even
             // an epoch that no node reported.
-            let epoch = draft.highest + 1_000_000 * UInt64.random(in: 1...1_000_000, using: &random)
+            let epoch = draft.highestCounter + 1_000_000 * UInt64.random(in: 1...1_000_000, using: &random)
             currentRound = RecoveryRound(
-                request: round.request, cluster: round.cluster, fence: epoch, begunAt: view.now)
+                request: round.request, cluster: round.cluster, fence: epoch, startedAt: view.now)
             return .waiting
         }
-        guard draft.highest <= round.fence else { throw ControllerError(.conflict, "Another recovery is in progress.") }
-        draft.response.advice = advice.finalSteps(
-            Advice(view: view, map: draft.map, running: vetting.trusted.values.map(\.heartbeat.node)))
+        guard draft.highestCounter <= round.fence else {
+            throw ControllerError(.conflict, "Another recovery is in progress.")
+        }
+        draft.document.advice = advice.stepsAfterRecovery(
+            Advice(view: view, map: draft.map, runningNodes: vetting.trustedResponses.values.map(\.heartbeat.node)))
         return .ready(draft)
     }
 
@@ -210,19 +214,21 @@ struct Recovery {
     /// necessary.
     mutating func abort(_ view: ClusterView) {
         if let currentRound, currentRound.fence > 0, conflict == nil {
-            conflict = .unfinished(nodes: senderNames(of: currentRound.cluster, view))
+            conflict = .interrupted(nodes: senderNames(of: currentRound.cluster, view))
         }
         currentRound = nil
     }
 
     mutating func complete() {
-        (currentRound, conflict, announced, foreignNodes, foreignNodesSince, published) = (nil, nil, nil, [], nil, [])
+        (currentRound, conflict, alarmReason, foreignNodes, foreignNodesSince, publishedChecksums) = (
+            nil, nil, nil, [], nil, []
+        )
     }
 
     /// The nodes that send heartbeats and claim to belong to the cluster, in order of their names.
     private func senders(of cluster: UInt64, _ view: ClusterView, upAt time: Int? = nil) -> [Vetting.Sender] {
         lastHeartbeats.values.filter {
-            $0.heartbeat.cluster == cluster && (time ?? view.now) - $0.at < view.settings.failAfterMilliseconds
+            $0.heartbeat.cluster == cluster && (time ?? view.now) - $0.receivedAt < view.settings.failAfterMilliseconds
         }.sorted { $0.heartbeat.name < $1.heartbeat.name }
     }
 
@@ -234,30 +240,33 @@ struct Recovery {
     /// the ID of the cluster to which most nodes belong.
     private func clusterToRecover(_ request: RecoveryRequest, _ view: ClusterView) throws(ControllerError) -> UInt64 {
         guard case .unknownCluster? = need(view) else { return view.state.cluster }
-        let rest: Set<String> = foreignNodes.subtracting(request.excluded)
-        let voters: Set<String> = rest.isEmpty ? foreignNodes : rest
-        let known: Set<String> = voters.filter {
+        let notExcluded: Set<String> = foreignNodes.subtracting(request.excluded)
+        let voters: Set<String> = notExcluded.isEmpty ? foreignNodes : notExcluded
+        let trustedVoters: Set<String> = voters.filter {
             request.included.contains($0) || lastHeartbeats[$0]?.standing.permits(.reportState) == true
         }
-        let votes = Dictionary(grouping: known.isEmpty ? voters : known) { lastHeartbeats[$0]?.heartbeat.cluster ?? 0 }
-        guard let most = votes.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) }), most.key != 0 else {
+        let votes = Dictionary(grouping: trustedVoters.isEmpty ? voters : trustedVoters) {
+            lastHeartbeats[$0]?.heartbeat.cluster ?? 0
+        }
+        guard let majority = votes.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) }), majority.key != 0
+        else {
             throw ControllerError(
                 .notReady, "Cannot recover: no node with data has sent a heartbeat yet. Start one that has its data.")
         }
-        return most.key
+        return majority.key
     }
 
     private func validateResponders(_ round: RecoveryRound, _ vetting: Vetting, _ view: ClusterView)
         throws(ControllerError)
     {
-        let (responses, request) = (vetting.trusted, round.request)
-        let old: [String] = senders(of: round.cluster, view).filter {
+        let (responses, request) = (vetting.trustedResponses, round.request)
+        let outdatedNodes: [String] = senders(of: round.cluster, view).filter {
             $0.standing.permits(.reportState) && $0.heartbeat.level ?? 0 < ClusterLevel.quorums
         }.map(\.heartbeat.name)
-        guard old.isEmpty else {
+        guard outdatedNodes.isEmpty else {
             throw ControllerError(
                 .conflict,
-                "Cannot recover while nodes run an older release: \(old.joined(separator: ", ")). Restart them "
+                "Cannot recover while nodes run an older release: \(outdatedNodes.joined(separator: ", ")). Restart them "
                     + "with this release, one at a time, then retry.")
         }
         for name in request.restored + request.included where round.responses[name] == nil {

@@ -3,52 +3,54 @@ import KVProtocols
 
 /// The cluster map and the controller state that a recovery would install, derived from the nodes' responses.
 struct RecoveryDraft {
-    var response: RecoveryDocument
+    var document: RecoveryDocument
     var map: ClusterMap
     var records: [NodeRecord]
     /// The nodes that responded, but are no longer members.
-    var departed: [Heartbeat]
-    var former: [FormerNode]
+    var departedNodes: [Heartbeat]
+    var formerNodes: [FormerNode]
     var policy: ReplicationPolicy?
-    var highest: UInt64
+    /// The highest epoch or ballot counter that a trusted node has reported or that a map contains.
+    var highestCounter: UInt64
     var highestNodeID: UInt32
 
     /// The size of the gap in node IDs, so that the IDs of members that return later cannot collide with IDs assigned
     /// after the recovery.
     private static let nodeIDGap: UInt32 = 100_000
 
+    /// Checks that the recovery is needed and possible, and that the operator has accepted its losses and risks.
     func check(_ request: RecoveryRequest) throws(ControllerError) {
         // Only a node that the operator has named with `--include` can report such large numbers.
-        guard highest < CounterRange.limit - (1 << 50), highestNodeID < .max - (1 << 24) else {
+        guard highestCounter < CounterRange.limit - (1 << 50), highestNodeID < .max - (1 << 24) else {
             throw ControllerError(
                 .conflict,
                 "Cannot recover: a node reports an epoch, a ballot or a node ID near its limit. Name that node with "
                     + "--exclude.")
         }
-        guard response.needed || !response.incomplete.isEmpty else {
+        guard document.needed || !document.incomplete.isEmpty else {
             throw ControllerError(.conflict, "No recovery is needed: the controller's state matches all nodes.")
         }
-        guard request.plan ?? response.plan == response.plan else {
+        guard request.plan ?? document.plan == document.plan else {
             throw ControllerError(
                 .conflict,
                 "The current plan has another ID, so its losses or the nodes to stop may differ. Run kv recover.")
         }
-        guard request.acceptsLoss || response.incomplete.isEmpty else {
-            let advice = PlanAdvice(response, request)
-            let off: String = response.nodesToStop.isEmpty ? "" : "stop \(response.processesToStop), and "
+        guard request.acceptsLoss || document.incomplete.isEmpty else {
+            let advice = PlanAdvice(document, request)
+            let stopInstruction: String = document.nodesToStop.isEmpty ? "" : "stop \(document.processesToStop), and "
             throw ControllerError(
                 .conflict,
-                "Cannot recover without loss: \(advice.losses.joined(separator: "; ")). Transactions may be incomplete "
-                    + "there. Bring back the missing nodes, or \(off)repeat the command with "
-                    + advice.confirmation.joined(separator: " "))
+                "Cannot recover without loss: \(advice.lossDescriptions.joined(separator: "; ")). Transactions may be incomplete "
+                    + "there. Bring back the missing nodes, or \(stopInstruction)repeat the command with "
+                    + advice.confirmationOptions.joined(separator: " "))
         }
-        guard request.acceptsLoss || response.nodesToStop.allSatisfy(request.stopped.contains) else {
-            let risk: String = response.withoutQuorum == nil ? "run a controller" : "serve stale reads"
+        guard request.acceptsLoss || document.nodesToStop.allSatisfy(request.stopped.contains) else {
+            let risk: String = document.withoutQuorum == nil ? "run a controller" : "serve stale reads"
             throw ControllerError(
                 .conflict,
-                "No acknowledged write is missing, but \(response.processesToStop) could still \(risk) if only cut off. "
+                "No acknowledged write is missing, but \(document.processesToStop) could still \(risk) if only cut off. "
                     + "Stop or power off each one, then repeat the command with --stopped "
-                    + response.nodesToStop.joined(separator: " "))
+                    + document.nodesToStop.joined(separator: " "))
         }
     }
 
@@ -69,16 +71,17 @@ struct RecoveryDraft {
         // earlier.
         next.invitations = store.state.invitations?.filter { next.node(named: $0.name) == nil }.map(\.withdrawn)
         next.tokens = store.state.tokens
-        next.former = former
+        next.former = formerNodes
         let wall: Int = store.clock.wall()
-        let earlier: LostPartitions? = store.state.cluster == map.cluster ? store.state.lost : nil
+        let earlierLoss: LostPartitions? = store.state.cluster == map.cluster ? store.state.lost : nil
         next.lost =
-            response.lost.map {
-                LostPartitions(numbers: Set($0 + RestoreReport.unrestored(earlier, wall: wall)).sorted(), wall: wall)
-            } ?? earlier
+            document.lost.map {
+                LostPartitions(
+                    numbers: Set($0 + RestoreReport.unrestoredPartitions(earlierLoss, wall: wall)).sorted(), wall: wall)
+            } ?? earlierLoss
         (next.policy, next.overriddenPolicy) = (policy, store.state.overriddenPolicy)
         next.nextNode = highestNodeID + Self.nodeIDGap + UInt32.random(in: 0...1_000_000, using: &random)
-        for heartbeat in departed where next.node(named: heartbeat.name) == nil {
+        for heartbeat in departedNodes where next.node(named: heartbeat.name) == nil {
             // Assign a new ID, because the ID that the node claims could belong to a member.
             var record = NodeRecord(heartbeat, id: NodeID(next.nextNode))
             record.isRemoved = true
@@ -86,18 +89,19 @@ struct RecoveryDraft {
             next.nextNode += 1
         }
         try store.replace(next, map: map)
-        let responders: Int = response.nodes.count { [.responded, .restoredFromCopy].contains($0.state) }
-        let advice = PlanAdvice(response, RecoveryRequest())
-        let restore: [String] = (advice.restore?.commands ?? []).map { "to restore the lost partitions: \($0.run)" }
+        let responders: Int = document.nodes.count { [.responded, .restoredFromCopy].contains($0.state) }
+        let advice = PlanAdvice(document, RecoveryRequest())
+        let restore: [String] = (advice.restoreStep?.commands ?? []).map { "to restore the lost partitions: \($0.run)" }
         let effects: [String] =
-            response.incomplete.isEmpty
-            ? ["no acknowledged writes were lost"] : advice.losses + ["their transactions may be incomplete"] + restore
+            document.incomplete.isEmpty
+            ? ["no acknowledged writes were lost"]
+            : advice.lossDescriptions + ["their transactions may be incomplete"] + restore
         store.events.log(
             .alarmCleared, .warning,
             (["The cluster was recovered from \(responders) \(responders == 1 ? "node" : "nodes")"] + effects)
                 .joined(separator: "; "), code: .recoveryNeeded)
-        var response = response
-        response.done = true
-        return response
+        var document = document
+        document.done = true
+        return document
     }
 }

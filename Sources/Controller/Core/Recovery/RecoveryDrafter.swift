@@ -6,82 +6,91 @@ import KVProtocols
 struct RecoveryDrafter {
     let view: ClusterView
     /// Whether the health report already calls for a recovery.
-    let isNeeded: Bool
+    let isRecoveryNeeded: Bool
 
     func draft(
         _ round: RecoveryRound, _ vetting: Vetting, random: inout any RandomNumberGenerator
     ) throws(ControllerError) -> RecoveryDraft {
         let (cluster, epoch, request) = (round.cluster, round.fence, round.request)
-        let ordered = vetting.trusted.values.sorted { $0.heartbeat.node < $1.heartbeat.node }
-        var maps = ordered.compactMap(\.holdings.map) + (vetting.map.map { [$0] } ?? [])
-        if let own = view.clusterMap, view.state.cluster == cluster { maps.append(own) }
+        let responses = vetting.trustedResponses.values.sorted { $0.heartbeat.node < $1.heartbeat.node }
+        var maps = responses.compactMap(\.holdings.map) + (vetting.map.map { [$0] } ?? [])
+        if let controllerMap = view.clusterMap, view.state.cluster == cluster { maps.append(controllerMap) }
         let newest = try newestMap(of: maps)
         let restoredFromCopy = Set(
-            ordered.filter { response in
-                response.isOlderThanKnown || request.restored.contains(response.heartbeat.name)
-                    || maps.contains { Self.remembers($0, newer: response.heartbeat) }
+            responses.filter { response in
+                response.isRolledBack || request.restored.contains(response.heartbeat.name)
+                    || maps.contains { Self.hasNewerState($0, than: response.heartbeat) }
             }.map(\.heartbeat.node))
         let plan = RecoveryPlan(
             epoch: epoch, maps: maps,
-            witnesses: ordered.map { witness($0, in: newest, isRestored: restoredFromCopy.contains($0.heartbeat.node)) }
+            reporters: responses.map {
+                witness($0, in: newest, isRestored: restoredFromCopy.contains($0.heartbeat.node))
+            }
         )
-        let silent = newest.nodes.filter { node in !ordered.contains { $0.heartbeat.node == node.id } }
+        let silentNodes = newest.nodes.filter { node in !responses.contains { $0.heartbeat.node == node.id } }
         // Nodes that did not respond remain members only if no partition is incomplete and the plan does not drop them.
         // Otherwise they must rejoin as new members.
-        let kept = plan.incomplete.isEmpty ? silent.filter { !plan.absent.contains($0.id) } : []
-        let holders = Set(plan.partitions.flatMap(\.everyone))
+        let keptNodes =
+            plan.incompletePartitions.isEmpty ? silentNodes.filter { !plan.droppedNodes.contains($0.id) } : []
+        let nodesWithReplicas = Set(plan.partitions.flatMap(\.everyone))
         let records =
-            ordered.map { response in
+            responses.map { response in
                 let node = response.heartbeat.node
                 var record = self.record(
                     of: response, in: newest, cluster: cluster, isRestored: restoredFromCopy.contains(node), epoch,
                     random: &random)
-                record.isRemoved = newest.node(node) == nil && !holders.contains(node)
+                record.isRemoved = newest.node(node) == nil && !nodesWithReplicas.contains(node)
                 return record
-            } + kept.map { NodeRecord($0) }
-        let rivals =
-            Self.fencesController(ordered, fence: epoch, newest, restored: restoredFromCopy) ? [] : silent.map(\.id)
-        let nodesToStop = Set(plan.absent + rivals).sorted()
+            } + keptNodes.map { NodeRecord($0) }
+        let possibleControllers =
+            Self.rulesOutOtherController(responses, fence: epoch, newest, restored: restoredFromCopy)
+            ? [] : silentNodes.map(\.id)
+        let nodesToStop = Set(plan.droppedNodes + possibleControllers).sorted()
         var map = newest
         map.epoch = epoch
         map.level = max(maps.map(\.level).max() ?? 0, ClusterLevel.quorums)
         map.partitions = plan.partitions
         map.nodes = records.filter { !$0.isRemoved }.map(\.info).sorted { $0.id < $1.id }
-        let former: [NodeInfo] = silent.filter { !kept.contains($0) }
-        map.dropped = Self.dropped(former.filter { !request.excluded.contains($0.name) }, from: map)
-        let numbers =
-            maps.flatMap { $0.nodes.map(\.id) + $0.partitions.flatMap(\.everyone) } + ordered.map(\.heartbeat.node)
-        let isAhead: Bool = request.included.contains { vetting.trusted[$0]?.heartbeat.mapEpoch ?? 0 > ownEpoch }
+        let formerNodes: [NodeInfo] = silentNodes.filter { !keptNodes.contains($0) }
+        map.dropped = Self.droppedNodeList(formerNodes.filter { !request.excluded.contains($0.name) }, from: map)
+        let nodeIDs =
+            maps.flatMap { $0.nodes.map(\.id) + $0.partitions.flatMap(\.everyone) } + responses.map(\.heartbeat.node)
+        let hasNewerIncludedMap: Bool = request.included.contains {
+            vetting.trustedResponses[$0]?.heartbeat.mapEpoch ?? 0 > controllerEpoch
+        }
         var draft = RecoveryDraft(
-            response: RecoveryDocument(
+            document: RecoveryDocument(
                 cluster: map.name, done: false,
-                needed: isNeeded || isAhead || !restoredFromCopy.isEmpty || !plan.withoutQuorum.isEmpty,
+                needed: isRecoveryNeeded || hasNewerIncludedMap || !restoredFromCopy.isEmpty
+                    || !plan.partitionsWithoutQuorum.isEmpty,
                 level: map.level,
-                nodes: Self.rows(ordered, restored: restoredFromCopy, silent: silent, vetting.outsiders),
+                nodes: Self.nodeRows(
+                    responses, restored: restoredFromCopy, silentNodes: silentNodes, vetting.outsiders),
                 partitions: map.partitions.count,
-                incomplete: Set(plan.incomplete + vetting.undecided.flatMap(\.claims)).sorted(),
+                incomplete: Set(plan.incompletePartitions + vetting.undecidedOutsiders.flatMap(\.claimedPartitions))
+                    .sorted(),
                 nodesToStop: nodesToStop.map { name(of: $0, in: maps) }),
-            map: map, records: records, departed: vetting.outsiders.filter(\.hasLeft).map(\.heartbeat),
-            former: former.map { FormerNode(id: $0.id, name: $0.name) },
+            map: map, records: records, departedNodes: vetting.outsiders.filter(\.hasLeft).map(\.heartbeat),
+            formerNodes: formerNodes.map { FormerNode(id: $0.id, name: $0.name) },
             policy: (cluster == view.state.cluster ? view.state.policy : nil) ?? inferredPolicy(in: newest),
-            highest: ordered.map(\.holdings.highest).reduce(maps.map(\.epoch).max() ?? 0, max),
-            highestNodeID: numbers.map(\.rawValue).reduce(view.state.nextNode, max))
-        Self.describe(plan, of: ordered, newest, in: &draft.response)
+            highestCounter: responses.map(\.holdings.highest).reduce(maps.map(\.epoch).max() ?? 0, max),
+            highestNodeID: nodeIDs.map(\.rawValue).reduce(view.state.nextNode, max))
+        Self.describe(plan, of: responses, newest, in: &draft.document)
         return draft
     }
 
     private func witness(_ response: RecoveryRound.Response, in map: ClusterMap, isRestored: Bool)
-        -> RecoveryPlan.Witness
+        -> RecoveryPlan.ReportingNode
     {
         let heartbeat: Heartbeat = response.heartbeat
         let node = PlacementNode(
             id: heartbeat.node, zone: heartbeat.zone,
             // A node that has left the cluster only supplies its remaining data.
-            accepts: map.node(heartbeat.node)?.isDraining == false,
-            weight: heartbeat.weight ?? PlacementNode.standardWeight
-        ).excludingSiblings(view.settings.isolatesZones && map.level >= ClusterLevel.zoneIsolation)
-        var witness = RecoveryPlan.Witness(node: node, isRestored: isRestored, holdings: response.holdings)
-        witness.isLeftBehind = Self.isLeftBehind(heartbeat, map)
+            acceptsReplicas: map.node(heartbeat.node)?.isDraining == false,
+            weight: heartbeat.weight ?? PlacementNode.defaultWeight
+        ).withZoneIsolation(view.settings.isolatesZones && map.level >= ClusterLevel.zoneIsolation)
+        var witness = RecoveryPlan.ReportingNode(node: node, isRestored: isRestored, holdings: response.holdings)
+        witness.wasDroppedByRecovery = Self.isLeftBehind(heartbeat, map)
         return witness
     }
 
@@ -93,7 +102,7 @@ struct RecoveryDrafter {
         return evidence.witness.map { map.node($0) != nil } ?? true
     }
 
-    private static func dropped(_ nodes: [NodeInfo], from map: ClusterMap) -> [NodeInfo]? {
+    private static func droppedNodeList(_ nodes: [NodeInfo], from map: ClusterMap) -> [NodeInfo]? {
         let earlier: [NodeInfo] = (map.dropped ?? []).filter { old in !nodes.contains { $0.name == old.name } }
         let all: [NodeInfo] = (earlier + nodes).filter { map.node(named: $0.name) == nil }
         return all.isEmpty ? nil : all.suffix(ClusterMap.maximumDropped)
@@ -105,38 +114,39 @@ struct RecoveryDrafter {
     ) {
         let leftBehind: [String] = responses.map(\.heartbeat).filter { isLeftBehind($0, map) }.map(\.name).sorted()
         document.leftBehind = leftBehind.isEmpty ? nil : leftBehind
-        document.withoutQuorum = plan.withoutQuorum.isEmpty ? nil : plan.withoutQuorum
-        document.lost = plan.lost.isEmpty ? nil : plan.lost
+        document.withoutQuorum = plan.partitionsWithoutQuorum.isEmpty ? nil : plan.partitionsWithoutQuorum
+        document.lost = plan.lostPartitions.isEmpty ? nil : plan.lostPartitions
         let checksum: UInt32 = CRC32C.checksum(
-            Array("\(document.incomplete) \(plan.lost) \(document.nodesToStop)".utf8))
+            Array("\(document.incomplete) \(plan.lostPartitions) \(document.nodesToStop)".utf8))
         document.plan = String(checksum, radix: 16)
         guard document.incomplete.count < document.partitions else { return }
-        let silent: [String] = document.nodes.filter { $0.state == .silent }.map(\.name)
+        let silentNodes: [String] = document.nodes.filter { $0.state == .silent }.map(\.name)
         document.assumption =
             "this assumes that the nodes that responded were not restored from copies unnoticed"
-            + (silent.isEmpty ? "" : ", and that no earlier recovery on \(Advice.list(silent)) has dropped them")
+            + (silentNodes.isEmpty
+                ? "" : ", and that no earlier recovery on \(Advice.commaSeparated(silentNodes)) has dropped them")
     }
 
     private func name(of node: NodeID, in maps: [ClusterMap]) -> String {
         maps.lazy.compactMap { $0.node(node)?.name }.first ?? view.name(of: node)
     }
 
-    private var ownEpoch: UInt64 { view.clusterMap?.epoch ?? 0 }
+    private var controllerEpoch: UInt64 { view.clusterMap?.epoch ?? 0 }
 
-    private static func rows(
-        _ responses: [RecoveryRound.Response], restored: Set<NodeID>, silent: [NodeInfo],
+    private static func nodeRows(
+        _ responses: [RecoveryRound.Response], restored: Set<NodeID>, silentNodes: [NodeInfo],
         _ outsiders: [Vetting.Outsider]
     ) -> [RecoveryDocument.Node] {
         func row(_ heartbeat: Heartbeat, _ state: RecoveryDocument.Node.State) -> RecoveryDocument.Node {
             RecoveryDocument.Node(
                 name: heartbeat.name, state: state, mapEpoch: heartbeat.mapEpoch, keys: heartbeat.keys)
         }
-        let absent: [NodeInfo] = silent.filter { node in !outsiders.contains { $0.heartbeat.name == node.name } }
+        let absent: [NodeInfo] = silentNodes.filter { node in !outsiders.contains { $0.heartbeat.name == node.name } }
         return responses.map {
             row($0.heartbeat, restored.contains($0.heartbeat.node) ? .restoredFromCopy : .responded)
         }
             + absent.map { RecoveryDocument.Node(name: $0.name, state: .silent) }
-            + outsiders.map { row($0.heartbeat, $0.isUndecided ? .unverified : .excluded) }
+            + outsiders.map { row($0.heartbeat, $0.needsDecision ? .unverified : .excluded) }
     }
 
     private func newestMap(of maps: [ClusterMap]) throws(ControllerError) -> ClusterMap {
@@ -147,14 +157,15 @@ struct RecoveryDrafter {
                     + "have their data.")
         }
         guard (newest.system == nil) == (view.settings.mode == .separate) else {
-            let place = newest.system == nil ? "its separate controller" : "the control address of a node"
-            throw ControllerError(.conflict, "Cannot recover this cluster from here. Send the request to \(place).")
+            let destination = newest.system == nil ? "its separate controller" : "the control address of a node"
+            throw ControllerError(
+                .conflict, "Cannot recover this cluster from here. Send the request to \(destination).")
         }
         return newest
     }
 
     /// Whether the responses prove that no embedded controller can still run on the nodes that did not respond.
-    private static func fencesController(
+    private static func rulesOutOtherController(
         _ responses: [RecoveryRound.Response], fence: UInt64, _ map: ClusterMap, restored: Set<NodeID>
     ) -> Bool {
         // The failed separate controller may have handed over to an embedded controller, and the map that says so may
@@ -177,9 +188,9 @@ struct RecoveryDrafter {
     }
 
     /// Whether the map records a newer state of the node's data directory than the node now has.
-    private static func remembers(_ map: ClusterMap, newer heartbeat: Heartbeat) -> Bool {
-        guard let known = map.node(heartbeat.node) else { return false }
-        return known.incarnation != heartbeat.incarnation || known.boot > heartbeat.boot
+    private static func hasNewerState(_ map: ClusterMap, than heartbeat: Heartbeat) -> Bool {
+        guard let record = map.node(heartbeat.node) else { return false }
+        return record.incarnation != heartbeat.incarnation || record.boot > heartbeat.boot
     }
 
     private func record(
@@ -188,10 +199,10 @@ struct RecoveryDrafter {
     ) -> NodeRecord {
         let heartbeat = response.heartbeat
         var record = NodeRecord(heartbeat, id: heartbeat.node)
-        let known = cluster == view.state.cluster ? view.state.node(named: heartbeat.name) : nil
-        if let known, known.id == heartbeat.node {
-            (record.retired, record.isRemoving) = (known.retired, known.isRemoving)
-            record.isRemovalDeferred = known.isRemovalDeferred
+        let storedRecord = cluster == view.state.cluster ? view.state.node(named: heartbeat.name) : nil
+        if let storedRecord, storedRecord.id == heartbeat.node {
+            (record.retired, record.isRemoving) = (storedRecord.retired, storedRecord.isRemoving)
+            record.isRemovalDeferred = storedRecord.isRemovalDeferred
         }
         record.isDraining = map.node(heartbeat.node)?.isDraining ?? false
         record.certifiedSince = map.node(heartbeat.node)?.certifiedSince

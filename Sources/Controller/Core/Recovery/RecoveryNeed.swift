@@ -4,11 +4,11 @@ enum RecoveryNeed: Hashable, Sendable {
     /// another cluster.
     case unknownCluster(nodes: [String])
     /// A node has a newer map than the controller's data directory.
-    case oldDirectory(node: String, theirs: UInt64, ours: UInt64)
+    case outdatedDirectory(node: String, theirs: UInt64, ours: UInt64)
     /// A node and the controller have different maps for the same epoch.
-    case otherMap(node: String, epoch: UInt64)
+    case conflictingMap(node: String, epoch: UInt64)
     /// A recovery was started but not completed, and these nodes now reject all maps from before that recovery.
-    case unfinished(nodes: [String])
+    case interrupted(nodes: [String])
     case inProgress
     /// No embedded controller is active, because the system partition, which stores the controller's state, has no
     /// leader.
@@ -21,16 +21,16 @@ enum RecoveryNeed: Hashable, Sendable {
                 + "that is unknown to the controller. The nodes continue to serve requests, but re-replication "
                 + "and rebalancing are paused. Restore the controller's data directory, or rebuild the cluster "
                 + "map from the nodes with kv recover"
-        case .oldDirectory(let node, let theirs, let ours):
+        case .outdatedDirectory(let node, let theirs, let ours):
             "The controller's data directory is outdated: it has map epoch \(ours), but \(node) has epoch "
                 + "\(theirs). The nodes continue to serve requests, but re-replication and rebalancing are "
                 + "paused. Restore the latest data directory, or rebuild the cluster map from the nodes with kv "
                 + "recover"
-        case .otherMap(let node, let epoch):
+        case .conflictingMap(let node, let epoch):
             "Another controller is using a copy of this controller's data directory: \(node) has a "
                 + "different map for epoch \(epoch). This controller has stopped making changes. Stop the other "
                 + "controller, then run kv recover"
-        case .unfinished(let nodes):
+        case .interrupted(let nodes):
             "A recovery was interrupted. Until it completes, no other changes are accepted by "
                 + "\(nodes.joined(separator: ", ")). Run kv recover again"
         case .noController:

@@ -7,7 +7,7 @@ struct RecoveryRound {
         var holdings: Holdings
         var standing: Standing
         /// Whether the controller or a peer has seen a newer state of the same data directory.
-        var isOlderThanKnown: Bool
+        var isRolledBack: Bool
     }
 
     /// The delay until the next heartbeat of a node that has received the round's request.
@@ -18,7 +18,7 @@ struct RecoveryRound {
     /// The epoch that the nodes must persist before they respond, and below which they then reject maps. It is 0 in the
     /// first round, which changes nothing.
     let fence: UInt64
-    let begunAt: Int
+    let startedAt: Int
     private(set) var responses: [String: Response] = [:]
 
     /// Records the node's response if the heartbeat carries one. Returns a reply that requests the node's state if the
@@ -26,14 +26,14 @@ struct RecoveryRound {
     mutating func stateRequest(to heartbeat: Heartbeat, as standing: Standing, _ view: ClusterView) -> HeartbeatReply? {
         guard heartbeat.cluster == cluster, heartbeat.level != nil else { return nil }
         if let holdings = heartbeat.holdings, holdings.fence >= fence {
-            let known = cluster == view.state.cluster ? view.state.node(named: heartbeat.name) : nil
-            let isOlder = known.map { known in
-                known.id == heartbeat.node && known.incarnation == heartbeat.incarnation
-                    && (heartbeat.boot < known.boot || heartbeat.durable < known.durable)
+            let record = cluster == view.state.cluster ? view.state.node(named: heartbeat.name) : nil
+            let isOlder = record.map { record in
+                record.id == heartbeat.node && record.incarnation == heartbeat.incarnation
+                    && (heartbeat.boot < record.boot || heartbeat.durable < record.durable)
             }
             responses[heartbeat.name] = Response(
                 heartbeat: heartbeat, holdings: holdings, standing: standing,
-                isOlderThanKnown: isOlder == true || heartbeat.isRolledBack)
+                isRolledBack: isOlder == true || heartbeat.isRolledBack)
             return nil
         }
         guard responses[heartbeat.name] == nil else { return nil }
@@ -50,9 +50,9 @@ struct RecoveryRound {
     }
 
     /// Whether all nodes that are up have responded, or the round has timed out.
-    func isOver(senderNames: [String], _ view: ClusterView) -> Bool {
+    func isFinished(senderNames: [String], _ view: ClusterView) -> Bool {
         let timeout = view.settings.failAfterMilliseconds + 2 * view.settings.heartbeatMilliseconds
-        if view.now - begunAt >= timeout { return true }
+        if view.now - startedAt >= timeout { return true }
         // Nodes that joined by invitation are listed only in maps, not in the configuration.
         let newest = (responses.values.map(\.holdings.map) + [view.clusterMap]).compactMap { $0 }.max {
             $0.epoch < $1.epoch

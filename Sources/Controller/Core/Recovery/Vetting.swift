@@ -13,33 +13,33 @@ struct Vetting {
         var heartbeat: Heartbeat
         var standing: Standing
         /// When the heartbeat arrived, in monotonic milliseconds.
-        var at: Int
+        var receivedAt: Int
     }
 
     /// A sender that is not trusted.
     struct Outsider {
         let heartbeat: Heartbeat
         /// The partitions for which the sender claims to have records.
-        let claims: [Int]
+        let claimedPartitions: [Int]
         /// Whether the operator must include or exclude the sender before the recovery can run.
-        let isUndecided: Bool
+        let needsDecision: Bool
         /// Whether the sender is to be recorded as a removed node.
         let hasLeft: Bool
     }
 
-    let trusted: [String: RecoveryRound.Response]
+    let trustedResponses: [String: RecoveryRound.Response]
     /// The newest trusted map.
     let map: ClusterMap?
     /// The untrusted senders, sorted by name.
     let outsiders: [Outsider]
 
     /// Sorts the nodes into trusted nodes and outsiders.
-    /// - Parameter own: the controller's map, if it belongs to the cluster that is being recovered.
-    init(_ round: RecoveryRound, senders: [Sender], own: ClusterMap?) {
+    /// - Parameter controllerMap: the controller's map, if it belongs to the cluster that is being recovered.
+    init(_ round: RecoveryRound, senders: [Sender], controllerMap: ClusterMap?) {
         let request: RecoveryRequest = round.request
         // Allow epochs above the plausible limit, because an earlier recovery, or the first round of this one, may have
         // added its gap to an epoch at that limit.
-        let ceiling: UInt64 = max(CounterRange.plausibleLimit, max(round.fence, own?.epoch ?? 0) + 1 << 32)
+        let ceiling: UInt64 = max(CounterRange.plausibleLimit, max(round.fence, controllerMap?.epoch ?? 0) + 1 << 32)
         let candidates: [String: RecoveryRound.Response] = round.responses.filter { name, response in
             request.included.contains(name)
                 || !request.excluded.contains(name) && Self.isPlausible(response, upTo: ceiling)
@@ -52,18 +52,21 @@ struct Vetting {
                     && !map.isDropped(by: response.heartbeat)
             }
         }
-        var (trusted, map): ([String: RecoveryRound.Response], ClusterMap?) = (members(of: own), own)
+        var (trustedResponses, map): ([String: RecoveryRound.Response], ClusterMap?) = (
+            members(of: controllerMap), controllerMap
+        )
         // If no member of the controller's map responds, fall back on the configuration to decide which nodes to trust.
-        if trusted.keys.allSatisfy(request.included.contains) { trusted = members(of: nil) }
-        while let next = Self.map(after: map?.epoch ?? 0, in: trusted) {
-            trusted = members(of: next)
+        if trustedResponses.keys.allSatisfy(request.included.contains) { trustedResponses = members(of: nil) }
+        while let next = Self.map(after: map?.epoch ?? 0, in: trustedResponses) {
+            trustedResponses = members(of: next)
             map = next
         }
-        self.trusted = trusted
+        self.trustedResponses = trustedResponses
         self.map = map
-        outsiders = senders.filter { trusted[$0.heartbeat.name] == nil && $0.heartbeat.mapEpoch > 0 }.compactMap {
-            Self.outsider($0, round, map)
-        }
+        outsiders = senders.filter { trustedResponses[$0.heartbeat.name] == nil && $0.heartbeat.mapEpoch > 0 }
+            .compactMap {
+                Self.outsider($0, round, map)
+            }
     }
 
     private static func map(after epoch: UInt64, in responses: [String: RecoveryRound.Response]) -> ClusterMap? {
@@ -87,27 +90,29 @@ struct Vetting {
         let isExcluded: Bool = round.request.excluded.contains(name)
         let isListed: Bool = map?.node(named: name) != nil
         guard isExcluded || holdings != nil || !isListed else { return nil }
-        let all: Range<Int> = 0..<(map?.partitions.count ?? 1)
+        let allPartitions: Range<Int> = 0..<(map?.partitions.count ?? 1)
         let reported: [Int]? = holdings?.partitions.filter(\.hasRecords).map { Int($0.partition.rawValue) }
-        let claims: [Int] = reported?.filter { map == nil || all.contains($0) } ?? Array(all)
+        let claimedPartitions: [Int] =
+            reported?.filter { map == nil || allPartitions.contains($0) } ?? Array(allPartitions)
         // If a recovery has dropped the node, its data was already written off, unless the node has served requests
         // since.
         let isDropped: Bool = map?.hasDropped(heartbeat) == true
         let isBarred: Bool =
             sender.standing == .barred && !isListed || isDropped && map?.hasDiverged(from: heartbeat) == false
         return Outsider(
-            heartbeat: heartbeat, claims: claims, isUndecided: !isExcluded && !isBarred && !claims.isEmpty,
+            heartbeat: heartbeat, claimedPartitions: claimedPartitions,
+            needsDecision: !isExcluded && !isBarred && !claimedPartitions.isEmpty,
             hasLeft: !isListed && !isDropped && (isExcluded || heartbeat.mapEpoch <= map?.epoch ?? 0))
     }
 
-    var undecided: [Outsider] { outsiders.filter(\.isUndecided) }
+    var undecidedOutsiders: [Outsider] { outsiders.filter(\.needsDecision) }
 
     /// Checks that the operator has included or excluded every outsider that needs a decision.
     /// - Throws: `.conflict` while a decision is missing.
     func requireDecisions(_ request: RecoveryRequest) throws(ControllerError) {
-        let names: [String] = undecided.map(\.heartbeat.name)
+        let names: [String] = undecidedOutsiders.map(\.heartbeat.name)
         guard let first = names.first else { return }
-        let steps: [String] = PlanAdvice.decide(about: first, in: request).flatMap { step in
+        let steps: [String] = PlanAdvice.stepsForUnverifiedNode(named: first, in: request).flatMap { step in
             step.commands.map { "\(step.text): `\($0.run)`." }
         }
         throw ControllerError(

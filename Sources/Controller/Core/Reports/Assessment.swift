@@ -18,13 +18,13 @@ struct Assessment {
         let isStarting: Bool
         /// Whether the partition's number of replicas is increasing.
         let isGrowing: Bool
-        /// Whether reads (`reads`) and writes (`writes`) are expected to work, and are not observed to fail.
-        let reads: Bool
-        let writes: Bool
+        /// Whether reads (`isReadable`) and writes (`isWritable`) are expected to work, and are not observed to fail.
+        let isReadable: Bool
+        let isWritable: Bool
     }
 
     let health: ClusterHealth
-    let observed: ObservedFailures
+    let observedFailures: ObservedFailures
     /// The assessment of each partition. Empty before the first map.
     let partitions: [Partition]
 
@@ -34,50 +34,60 @@ struct Assessment {
         let (health, memberships): (ClusterHealth, [Membership]) = (
             view.health(leaders: leaders), view.clusterMap?.partitions ?? []
         )
-        let wanted: Int = min(view.clusterMap?.policy.replicas ?? 0, PolicyStatus(view: view).replicaCapacity)
+        let targetReplicaCount: Int = min(
+            view.clusterMap?.policy.replicas ?? 0, PolicyStatus(view: view).replicaCapacity)
         let isMoving: Bool =
-            memberships.contains(where: \.isJoint) || view.now < history.map.since + HealthHistory.planningMilliseconds
-        let observed = ObservedFailures(view, history, health)
-        let followed: Set<PartitionID> = Set(
-            view.reports.filter { view.detector.isLive($0.key) }.values.flatMap { $0.following ?? [] })
+            memberships.contains(where: \.isJoint)
+            || view.now < history.lastMapChange.since + HealthHistory.maximumMovePauseMilliseconds
+        let observedFailures = ObservedFailures(view, history, health)
+        let partitionsWithFollowers: Set<PartitionID> = Set(
+            view.heartbeats.filter { view.detector.isLive($0.key) }.values.flatMap { $0.following ?? [] })
         self.health = health
-        self.observed = observed
+        self.observedFailures = observedFailures
         partitions = memberships.enumerated().map { index, membership in
             let partition: ClusterHealth.Partition = health.partition(index)
-            let replicas: ReplicaGaps.State = history.replicas.state(of: index, partition, isMoving: membership.isJoint)
-            let isShort: Bool = membership.members.count < wanted
+            let replicaState: ReplicaGaps.State = history.replicaGaps.state(
+                of: index, partition, isMoving: membership.isJoint)
+            let hasTooFewMembers: Bool = membership.members.count < targetReplicaCount
             let state: PartitionsDocument.State =
-                if leaders[index] == nil, partition.hasQuorum, followed.contains(PartitionID(UInt16(index))) {
+                if leaders[index] == nil, partition.hasQuorum,
+                    partitionsWithFollowers.contains(PartitionID(UInt16(index)))
+                {
                     .underReplicated
                 } else if leaders[index] == nil {
                     changes.leaderlessState(index, membership)
-                } else if replicas == .incomplete || isShort {
+                } else if replicaState == .incomplete || hasTooFewMembers {
                     .underReplicated
                 } else {
                     membership.isJoint ? .moving : .ok
                 }
-            let hadLeader: Bool = history.gaps.hadLeader(index) || history.gaps.isFault(index)
+            let hadLeader: Bool = history.leadershipGaps.hadLeader(index) || history.leadershipGaps.isFaulty(index)
             var tolerance: ClusterHealth.Tolerance = health.tolerance(index)
-            if observed.reads.contains(index) || observed.writes.contains(index) {
-                tolerance.nodes = 0
-                tolerance.zones? = 0
+            if observedFailures.failingReadPartitions.contains(index)
+                || observedFailures.failingWritePartitions.contains(index)
+            {
+                tolerance.nodeFailures = 0
+                tolerance.zoneFailures? = 0
             }
             return Partition(
                 health: partition, leader: leaders[index], state: state,
-                redundancy: RedundancyDocument(copies: partition.copies, tolerance),
+                redundancy: RedundancyDocument(copies: partition.completeReplicaCount, tolerance),
                 hasLostLeader: state == .leaderless && hadLeader,
-                hasLostReplica: replicas == .incomplete || isShort && !isMoving,
-                isStarting: state == .leaderless && !hadLeader || replicas == .unknown,
-                isGrowing: replicas != .incomplete && isShort && isMoving,
-                reads: partition.reads && state != .leaderless && !observed.reads.contains(index),
-                writes: partition.writes && state != .leaderless && !observed.writes.contains(index))
+                hasLostReplica: replicaState == .incomplete || hasTooFewMembers && !isMoving,
+                isStarting: state == .leaderless && !hadLeader || replicaState == .unknown,
+                isGrowing: replicaState != .incomplete && hasTooFewMembers && isMoving,
+                isReadable: partition.servesReads && state != .leaderless
+                    && !observedFailures.failingReadPartitions.contains(index),
+                isWritable: partition.servesWrites && state != .leaderless
+                    && !observedFailures.failingWritePartitions.contains(index))
         }
     }
 
     /// The number of partitions in which reads and writes are unavailable; `nil` before the first map.
     var unavailable: UnavailableDocument? {
         guard !partitions.isEmpty else { return nil }
-        return UnavailableDocument(reads: partitions.count { !$0.reads }, writes: partitions.count { !$0.writes })
+        return UnavailableDocument(
+            reads: partitions.count { !$0.isReadable }, writes: partitions.count { !$0.isWritable })
     }
 
     var redundancy: RedundancyDocument? { RedundancyDocument(weakestOf: partitions.map(\.redundancy)) }
@@ -85,7 +95,7 @@ struct Assessment {
 
 extension RedundancyDocument {
     init(copies: Int, _ tolerance: ClusterHealth.Tolerance) {
-        self.init(copies: copies, nodeFailures: tolerance.nodes, zoneFailures: tolerance.zones)
+        self.init(copies: copies, nodeFailures: tolerance.nodeFailures, zoneFailures: tolerance.zoneFailures)
     }
 
     init?(weakestOf all: [RedundancyDocument]) {
@@ -99,19 +109,19 @@ extension ClusterView {
     func health(leaders: [LeaderReport?]) -> ClusterHealth {
         var nodes: [NodeID: ClusterHealth.Node] = [:]
         for record in state.members {
-            let report: Heartbeat? = reports[record.id]
+            let report: Heartbeat? = heartbeats[record.id]
             var node = ClusterHealth.Node(zone: record.zone)
-            node.isUp = detector.isLive(record.id) && blockage(of: record.id) == nil
-            (node.isStopping, node.isFull) = (report?.isStopping == true, report?.isFull == true)
+            node.isUp = detector.isLive(record.id) && blockedEventLoopCondition(of: record.id) == nil
+            (node.isStopping, node.isDiskFull) = (report?.isStopping == true, report?.isFull == true)
             node.isStalled = conditions(of: record.id).contains { $0.code == .diskStalled }
-            node.quarantined = Set((report?.corruption?.quarantined ?? []).map { Int($0.rawValue) })
-            node.leads = Set((report?.leading ?? []).filter(\.synced).map { Int($0.partition.rawValue) })
-            node.unstable = unstablePeers(of: record.id)
+            node.quarantinedPartitions = Set((report?.corruption?.quarantined ?? []).map { Int($0.rawValue) })
+            node.ledPartitions = Set((report?.leading ?? []).filter(\.synced).map { Int($0.partition.rawValue) })
+            node.unstablePeers = unstablePeers(of: record.id)
             nodes[record.id] = node
         }
         for link in downLinks() {
-            nodes[link.from]?.unreachable.insert(link.to)
-            nodes[link.to]?.unreachable.insert(link.from)
+            nodes[link.from]?.unreachablePeers.insert(link.to)
+            nodes[link.to]?.unreachablePeers.insert(link.from)
         }
         return ClusterHealth(
             partitions: clusterMap?.partitions ?? [], policy: clusterMap?.unsizedPolicy ?? .standard, nodes: nodes,

@@ -18,24 +18,25 @@ struct DrainReport {
             throw ControllerError(.notReady, "There is no cluster map yet.")
         }
         let forecast = DrainForecast(draining: node.id, input)
-        let size = (view.reports[node.id]?.bytesOnDisk ?? 0) / UInt64(max(1, view.replicaCount(node.id)))
-        let nodes = forecast.received.map { receiver, partitions in
+        let bytesPerReplica = (view.heartbeats[node.id]?.bytesOnDisk ?? 0) / UInt64(max(1, view.replicaCount(node.id)))
+        let nodes = forecast.receivedReplicaCounts.map { receiver, partitions in
             DrainPlanDocument.Node(
-                node: view.name(of: receiver), partitions: partitions, bytes: UInt64(partitions) * size,
+                node: view.name(of: receiver), partitions: partitions, bytes: UInt64(partitions) * bytesPerReplica,
                 free: traffic.freeBytes(of: receiver))
         }.sorted { $0.node < $1.node }
-        let waiting = ShortageDocument(forecast.shortage, view)
+        let shortage = ShortageDocument(forecast.shortage, view)
         // Nodes of earlier releases report only their free space, which the planner does not use, so check their space
         // here.
         let overfilled: [String] = nodes.filter { node in
-            view.reports.values.contains { $0.name == node.node && $0.bytesForMoves == nil }
+            view.heartbeats.values.contains { $0.name == node.node && $0.bytesForMoves == nil }
                 && node.free ?? .max < node.bytes
         }.map(\.node)
         var plan = DrainPlanDocument(
-            partitions: forecast.moved, bytes: UInt64(forecast.moved) * size, nodes: nodes,
-            short: (overfilled + (waiting?.nodes ?? [])).sorted(),
+            partitions: forecast.movedReplicaCount, bytes: UInt64(forecast.movedReplicaCount) * bytesPerReplica,
+            nodes: nodes,
+            short: (overfilled + (shortage?.nodes ?? [])).sorted(),
             reason: node.isDraining ? nil : Dispensability.objection(to: .drain, node, view))
-        plan.waitingForSpace = waiting
+        plan.waitingForSpace = shortage
         return plan
     }
 }

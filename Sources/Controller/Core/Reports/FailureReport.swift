@@ -6,18 +6,20 @@ import KVProtocols
 struct FailureReport {
     let view: ClusterView
     let assessment: Assessment
-    let isHalted: Bool
+    let isRereplicationPaused: Bool
 
     /// Describes how the partitions without a quorum affect clients; `nil` if all partitions have a quorum.
     static func effect(on partitions: [ClusterHealth.Partition]) -> String? {
-        let stuck: [ClusterHealth.Partition] = partitions.filter { !$0.hasQuorum }
-        guard !stuck.isEmpty else { return nil }
-        let (all, unreadable): (String, Int) = (Wording.partitions(stuck.count), stuck.count { !$0.reads })
+        let withoutQuorum: [ClusterHealth.Partition] = partitions.filter { !$0.hasQuorum }
+        guard !withoutQuorum.isEmpty else { return nil }
+        let (countText, unreadable): (String, Int) = (
+            Wording.partitions(withoutQuorum.count), withoutQuorum.count { !$0.servesReads }
+        )
         let effect: String =
             switch unreadable {
-            case stuck.count: "keys in \(all) are unavailable"
-            case 0: "writes fail in \(all), but reads work,"
-            default: "writes fail in \(all), and reads in \(unreadable) of them,"
+            case withoutQuorum.count: "keys in \(countText) are unavailable"
+            case 0: "writes fail in \(countText), but reads work,"
+            default: "writes fail in \(countText), and reads in \(unreadable) of them,"
             }
         return effect + " because too few replicas are working"
     }
@@ -26,9 +28,9 @@ struct FailureReport {
         guard let map = view.clusterMap, let effect = Self.effect(on: assessment.partitions.map(\.health)) else {
             return nil
         }
-        let stuck: [Int] = map.partitions.indices.filter { !assessment.partitions[$0].health.hasQuorum }
+        let withoutQuorum: [Int] = map.partitions.indices.filter { !assessment.partitions[$0].health.hasQuorum }
         let missing: Set<NodeID> = Set(
-            stuck.flatMap { map.partitions[$0].everyone }.filter { !view.detector.isLive($0) })
+            withoutQuorum.flatMap { map.partitions[$0].everyone }.filter { !view.detector.isLive($0) })
         // Only a recovery plan can report which data is lost, because it queries the nodes and states its assumptions.
         let advice: String =
             missing.isEmpty
@@ -39,22 +41,23 @@ struct FailureReport {
 
     /// One note for each node that is down, until its replicas begin to move.
     func notes() -> [String] {
-        guard let map = view.clusterMap, !isHalted else { return [] }
+        guard let map = view.clusterMap, !isRereplicationPaused else { return [] }
         let receivers: [NodeRecord] = view.state.members.filter {
             view.detector.isLive($0.id) && !$0.isDraining && !view.isDegraded($0.id)
         }
         return view.state.members.compactMap { node in
             guard let status = view.detector.status(of: node.id), !status.condition.isLive else { return nil }
-            let held: [Int] = map.partitions.indices.filter { map.partitions[$0].members.contains(node.id) }
+            let nodePartitions: [Int] = map.partitions.indices.filter { map.partitions[$0].members.contains(node.id) }
             // A node that causes an outage is covered by `outage()`.
-            guard !held.isEmpty, held.allSatisfy({ assessment.partitions[$0].health.hasQuorum }) else { return nil }
-            guard view.capacity(of: receivers) >= map.policy.replicas else {
+            guard !nodePartitions.isEmpty, nodePartitions.allSatisfy({ assessment.partitions[$0].health.hasQuorum })
+            else { return nil }
+            guard view.maximumReplicasPerPartition(on: receivers) >= map.policy.replicas else {
                 return "No other node can take the replicas of \(node.name). Bring it back, or add a node"
             }
-            let left: Int = status.since + view.settings.replaceAfterMilliseconds - view.now
-            guard status.condition == .down, left > 0 else { return nil }
+            let millisecondsLeft: Int = status.changedAt + view.settings.replaceAfterMilliseconds - view.now
+            guard status.condition == .down, millisecondsLeft > 0 else { return nil }
             return "The partitions of \(node.name) will be re-replicated unless it returns within "
-                + Wording.duration(left)
+                + Wording.duration(millisecondsLeft)
         }
     }
 }

@@ -6,38 +6,39 @@ import KVProtocols
 struct HealthHistory {
     /// The maximum duration of a leadership transfer: finishing the operations in flight, an election, and one retry of
     /// the election.
-    private static let handoverMilliseconds = 2_000
+    private static let leadershipTransferMilliseconds = 2_000
     /// The maximum pause between two moves of one plan.
-    static let planningMilliseconds = 10_000
+    static let maximumMovePauseMilliseconds = 10_000
     /// How long an operator has to start a node's process after adding the node to the configuration.
-    private static let joiningMilliseconds = 60_000
+    private static let joinTimeoutMilliseconds = 60_000
 
-    private(set) var gaps: LeadershipGaps
-    private(set) var replicas: ReplicaGaps
+    private(set) var leadershipGaps: LeadershipGaps
+    private(set) var replicaGaps: ReplicaGaps
     /// When each partition was last known to reject writes.
-    private(set) var lastOutages: [Int: Int] = [:]
+    private(set) var lastOutageAt: [Int: Int] = [:]
     /// The epoch of the current map, and the time at which the map changed to that epoch.
-    private(set) var map: (epoch: UInt64, since: Int)
+    private(set) var lastMapChange: (epoch: UInt64, since: Int)
     /// The system partition's membership, and the epoch of the first map in which this process saw it.
     private var system: (membership: Membership?, mapEpoch: UInt64) = (nil, 0)
     /// Until this time, a configured node without a heartbeat is assumed to be a node that an operator is adding.
     let joinDeadline: Int
 
     /// Starts an empty history.
-    /// - Parameter map: the map stored by an earlier process.
-    init(_ settings: ControllerSettings, map: ClusterMap?, now: Int) {
-        gaps = LeadershipGaps(toleranceMilliseconds: Self.handoverMilliseconds + 2 * settings.heartbeatMilliseconds)
-        replicas = ReplicaGaps(toleranceMilliseconds: gaps.toleranceMilliseconds)
-        self.map = (map?.epoch ?? 0, now)
-        joinDeadline = map == nil ? now : now + Self.joiningMilliseconds
+    /// - Parameter lastMapChange: the map stored by an earlier process.
+    init(_ settings: ControllerSettings, lastMapChange: ClusterMap?, now: Int) {
+        leadershipGaps = LeadershipGaps(
+            toleranceMilliseconds: Self.leadershipTransferMilliseconds + 2 * settings.heartbeatMilliseconds)
+        replicaGaps = ReplicaGaps(toleranceMilliseconds: leadershipGaps.toleranceMilliseconds)
+        self.lastMapChange = (lastMapChange?.epoch ?? 0, now)
+        joinDeadline = lastMapChange == nil ? now : now + Self.joinTimeoutMilliseconds
     }
 
     /// Records the current state. Call it every 100 ms.
-    mutating func step(_ view: ClusterView, leaders: [LeaderReport?], health: [ClusterHealth.Partition], now: Int) {
-        gaps.step(hasLeader: leaders.map { $0 != nil }, now: now)
-        replicas.step(health, isMoving: { view.clusterMap?.partitions[$0].isJoint == true }, now: now)
-        for index in health.indices where !health[index].writes { lastOutages[index] = now }
-        if let epoch = view.clusterMap?.epoch, epoch != map.epoch { map = (epoch, now) }
+    mutating func update(_ view: ClusterView, leaders: [LeaderReport?], health: [ClusterHealth.Partition], now: Int) {
+        leadershipGaps.step(hasLeader: leaders.map { $0 != nil }, now: now)
+        replicaGaps.step(health, isMoving: { view.clusterMap?.partitions[$0].isJoint == true }, now: now)
+        for index in health.indices where !health[index].servesWrites { lastOutageAt[index] = now }
+        if let epoch = view.clusterMap?.epoch, epoch != lastMapChange.epoch { lastMapChange = (epoch, now) }
         if let current = view.clusterMap { system = (current.system, epoch(ofSystemIn: current)) }
     }
 

@@ -15,18 +15,20 @@ struct HealthReport {
     let recovery: Recovery
     let alarm: LossAlarm
     let shortage: SpaceShortage
-    let clocks: ClockMonitor
-    let host: HostProblems
+    let clockMonitor: ClockMonitor
+    let hostProblems: HostProblems
     let storageFailure: String?
     let otherNotes: [String]
 
     func document(_ nodes: [NodeDocument], _ partitions: PartitionCountsDocument) -> HealthDocument {
-        let live = view.state.members.count { view.detector.isLive($0.id) && view.reports[$0.id]?.isStopping != true }
+        let live = view.state.members.count {
+            view.detector.isLive($0.id) && view.heartbeats[$0.id]?.isStopping != true
+        }
         let unavailable = assessment.partitions.count { !$0.health.hasQuorum }
         let reasons = reasons(nodes, unavailable: unavailable)
         let verdict: HealthDocument.Verdict =
             if recovery.need(view) != nil && view.settings.mode != .standIn || unavailable > 0
-                || !view.leftBehind.isEmpty
+                || !view.droppedMembers.isEmpty
             {
                 .failed
             } else if view.clusterMap == nil {
@@ -41,13 +43,14 @@ struct HealthReport {
             cluster: view.state.name,
             mapEpoch: view.clusterMap?.epoch ?? 0,
             nodes: HealthDocument.Nodes(up: live, down: nodes.count - live, total: nodes.count),
-            partitions: partitions, alarm: alarm.isRaised ? alarm.nodes.map(view.name) : nil,
+            partitions: partitions, alarm: alarm.isRaised ? alarm.failedNodes.map(view.name) : nil,
             storable: storageFailure == nil, recoveryNeeded: reasons.contains { $0.code == .recoveryNeeded })
         health.reasonCodes = reasons.map(\.code)
         health.reasonNodes = reasons.map(\.node)
         let steps: [AdviceDocument] = StatusAdvice(
-            view: view, wall: wall, reasons: reasons, admission: admission, alarmedNodes: health.alarm ?? [],
-            diverged: foreignProcesses.divergedNames(view)
+            view: view, wallMilliseconds: wall, reasons: reasons, admission: admission,
+            alarmedNodes: health.alarm ?? [],
+            divergedNodes: foreignProcesses.divergedNames(view)
         ).steps()
         health.advice = steps.isEmpty ? nil : steps
         health.waitingForSpace = ShortageDocument(shortage, view)
@@ -61,14 +64,16 @@ struct HealthReport {
         return health
     }
 
-    private var continuations: ContinuationReport {
-        ContinuationReport(view: view, diverged: foreignProcesses.divergedNames(view))
+    private var splitReport: SplitClusterReport {
+        SplitClusterReport(view: view, divergedNames: foreignProcesses.divergedNames(view))
     }
 
-    private var failures: FailureReport { FailureReport(view: view, assessment: assessment, isHalted: alarm.isRaised) }
+    private var failureReport: FailureReport {
+        FailureReport(view: view, assessment: assessment, isRereplicationPaused: alarm.isRaised)
+    }
 
     private func reasons(_ nodes: [NodeDocument], unavailable: Int) -> [Reason] {
-        var reasons = continuations.reasons() + SystemReport(view: view).reasons()
+        var reasons = splitReport.reasons() + SystemReport(view: view).reasons()
         // A standby cannot know whether the missing nodes will return.
         if view.settings.mode != .standIn {
             reasons += recovery.reasons(view, admission).map { Reason(.recoveryNeeded, $0) }
@@ -76,16 +81,16 @@ struct HealthReport {
         if let storageFailure {
             reasons.append(Reason(.controllerStorageFailed, "The controller cannot save its state: \(storageFailure)"))
         }
-        reasons += host.reasons + foreignProcesses.reasons + ZoneReport(view: view).reasons()
+        reasons += hostProblems.reasons + foreignProcesses.reasons + ZoneReport(view: view).reasons()
         if view.clusterMap == nil, recovery.need(view) == nil, let obstacle = bootstrap.obstacle(view) {
             reasons.append(Reason(.nodeWaiting, obstacle))
         }
-        if let outage = failures.outage() { reasons.append(outage) }
-        if let failing = assessment.observed.reason(view) { reasons.append(failing) }
+        if let outage = failureReport.outage() { reasons.append(outage) }
+        if let failing = assessment.observedFailures.reason(view) { reasons.append(failing) }
         if alarm.isRaised {
             // Only an active controller can accept an acknowledgement.
             let message =
-                "\(alarm.nodes.map(view.name).joined(separator: ", ")) failed together. Re-replication is paused"
+                "\(alarm.failedNodes.map(view.name).joined(separator: ", ")) failed together. Re-replication is paused"
                 + (view.settings.mode == .standIn ? "" : " until they return or you acknowledge the alarm (kv alarm)")
             reasons.append(Reason(.massFailure, message))
         }
@@ -103,7 +108,7 @@ struct HealthReport {
             reasons.append(Reason(.waitingForSpace, waiting.text("must wait")))
         }
         reasons += (linkReasons() + unstableLinkReasons()).map { Reason(.linkDown, $0) }
-        return reasons + clocks.clockReasons(view).map { Reason(.clockSkew, $0) }
+        return reasons + clockMonitor.skewReasons(view).map { Reason(.clockSkew, $0) }
     }
 
     private func problem(of node: NodeDocument) -> Reason? {
@@ -112,8 +117,9 @@ struct HealthReport {
         let codes: [NodeDocument.State: ReasonCode] = [
             .failed: .nodeFailed, .down: .nodeDown, .degraded: .nodeDegraded, .waiting: .nodeWaiting,
         ]
-        guard let code = admission.rejections.displayed(node.name) == nil ? codes[node.state] : .nodeRejected else {
-            guard view.reports[NodeID(node.id)]?.isStopping == true else { return nil }
+        guard let code = admission.rejections.displayedReason(node.name) == nil ? codes[node.state] : .nodeRejected
+        else {
+            guard view.heartbeats[NodeID(node.id)]?.isStopping == true else { return nil }
             return Reason(.nodeDown, "\(node.name) is stopping", node: node.name)
         }
         return Reason(
@@ -134,22 +140,22 @@ struct HealthReport {
     /// For example, a machine with a closed port gets one sentence, not one for each of its peers.
     private func linkReasons() -> [String] {
         guard let map = view.clusterMap else { return [] }
-        var lost = view.downLinks()
+        var downLinks = view.downLinks()
         var reasons: [String] = []
-        while !lost.isEmpty {
-            let targets = Dictionary(grouping: lost, by: \.to).max(by: Self.hasFewerLinks)
-            let sources = Dictionary(grouping: lost, by: \.from).max(by: Self.hasFewerLinks)
+        while !downLinks.isEmpty {
+            let targets = Dictionary(grouping: downLinks, by: \.to).max(by: Self.hasFewerLinks)
+            let sources = Dictionary(grouping: downLinks, by: \.from).max(by: Self.hasFewerLinks)
             guard let targets, let sources else { break }
-            let isTarget = targets.value.count >= sources.value.count
-            let links = isTarget ? targets.value : sources.value
-            let from = isTarget ? links.map(\.from) : [sources.key]
-            let to = isTarget ? [targets.key] : links.map(\.to)
+            let groupsByTarget = targets.value.count >= sources.value.count
+            let links = groupsByTarget ? targets.value : sources.value
+            let from = groupsByTarget ? links.map(\.from) : [sources.key]
+            let to = groupsByTarget ? [targets.key] : links.map(\.to)
             let addresses = to.compactMap(map.node).map { "\($0.name) at \($0.peerAddress)" }
             reasons.append(
                 "\(Wording.list(from.map(view.name))) cannot connect to \(Wording.list(addresses)). Allow peer "
                     + "traffic to \(to.count == 1 ? "that address" : "those addresses"), correct peer_advertise, or "
                     + "check the MTU")
-            lost.removeAll { isTarget ? $0.to == targets.key : $0.from == sources.key }
+            downLinks.removeAll { groupsByTarget ? $0.to == targets.key : $0.from == sources.key }
         }
         return reasons
     }
@@ -158,8 +164,10 @@ struct HealthReport {
     /// more unstable links.
     private func unstableLinkReasons() -> [String] {
         view.state.members.compactMap { node in
-            let all: [NodeID] = view.unstablePeers(of: node.id)
-            let peers: [NodeID] = all.filter { (view.unstablePeers(of: $0).count, node.id) < (all.count, $0) }
+            let unstablePeers: [NodeID] = view.unstablePeers(of: node.id)
+            let peers: [NodeID] = unstablePeers.filter {
+                (view.unstablePeers(of: $0).count, node.id) < (unstablePeers.count, $0)
+            }
             guard !peers.isEmpty else { return nil }
             return "\(node.name) keeps losing its connection to \(Wording.list(peers.map(view.name))). Check for lost "
                 + "packets, a wrong MTU or an overloaded machine"
@@ -174,24 +182,26 @@ struct HealthReport {
 
     private func notes() -> [String] {
         [
-            StandbyReport(view)?.notes ?? [], continuations.notes(), failures.notes(), changes.changeNotes(assessment),
+            StandbyReport(view)?.notes ?? [], splitReport.notes(), failureReport.notes(),
+            changes.changeNotes(assessment),
             UpgradeStatus(view: view).notes(),
             PolicyStatus(view: view).notes(alarm: alarm),
             SystemReport(view: view).notes(), BackendChanges.notes(view), foreignProcesses.notes,
             ZoneReport(view: view).notes(assessment),
-            nameNotes(), oldDataNotes(), certificateNotes(), hostNotes(), otherNotes,
+            clusterNameNotes(), oldDataNotes(), certificateNotes(), hostNotes(), otherNotes,
         ].flatMap { $0 }
     }
 
     /// Notes about nodes that may be configured for another cluster. Such nodes are accepted anyway, because the
     /// cluster's name is free text and may have been changed in only one file. For the same reason, nothing is reported
     /// unless another node reports the same cluster name as the controller.
-    private func nameNotes() -> [String] {
-        guard view.state.members.contains(where: { view.reports[$0.id]?.clusterName == view.settings.cluster }) else {
+    private func clusterNameNotes() -> [String] {
+        guard view.state.members.contains(where: { view.heartbeats[$0.id]?.clusterName == view.settings.cluster })
+        else {
             return []
         }
         return view.state.members.compactMap { member in
-            guard let name = view.reports[member.id]?.clusterName, name != view.settings.cluster else { return nil }
+            guard let name = view.heartbeats[member.id]?.clusterName, name != view.settings.cluster else { return nil }
             return
                 "\(member.name) is configured for cluster \(name) but has joined cluster "
                 + "\(view.settings.cluster). If that is a mistake, run kv remove \(member.name)"
@@ -201,14 +211,14 @@ struct HealthReport {
     /// The notes that the processes report about their machines.
     private func hostNotes() -> [String] {
         let live: [NodeRecord] = view.state.members.filter { view.detector.isLive($0.id) }
-        return host.notes.map { "The controller \($0)" }
-            + live.flatMap { node in (view.reports[node.id]?.notes ?? []).map { "\(node.name) \($0)" } }
+        return hostProblems.notes.map { "The controller \($0)" }
+            + live.flatMap { node in (view.heartbeats[node.id]?.notes ?? []).map { "\(node.name) \($0)" } }
     }
 
     /// Notes about old data that nodes have moved aside, and that an operator may delete.
     private func oldDataNotes() -> [String] {
         view.state.members.compactMap { member in
-            guard let directories = view.reports[member.id]?.setAside, !directories.isEmpty else { return nil }
+            guard let directories = view.heartbeats[member.id]?.setAside, !directories.isEmpty else { return nil }
             return
                 "\(member.name) keeps its previous data in \(directories.joined(separator: ", ")). Delete it after "
                 + "you have verified that no data is missing"
@@ -219,12 +229,14 @@ struct HealthReport {
     private func certificateNotes() -> [String] {
         let now = wall / 1_000
         return view.state.members.compactMap { member in
-            guard let end = view.reports[member.id]?.certificateEnd.flatMap({ Int(exactly: $0) }),
-                end < now + 30 * 86_400
+            guard let expiry = view.heartbeats[member.id]?.certificateEnd.flatMap({ Int(exactly: $0) }),
+                expiry < now + 30 * 86_400
             else { return nil }
-            let day = ControllerClock.text(ofWall: min(end, Int(CounterRange.maximumUnixSeconds)) * 1_000).prefix(10)
+            let day = ControllerClock.iso8601Text(
+                ofWallMilliseconds: min(expiry, Int(CounterRange.maximumUnixSeconds)) * 1_000
+            ).prefix(10)
             return
-                "The certificate of \(member.name) \(end < now ? "expired" : "expires") on \(day). Run kv "
+                "The certificate of \(member.name) \(expiry < now ? "expired" : "expires") on \(day). Run kv "
                 + "security init and copy the new files to its machine. The node reloads them automatically"
         }
     }

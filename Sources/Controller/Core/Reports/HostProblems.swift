@@ -19,7 +19,7 @@ struct HostProblems {
 
     /// Records whether the controller's node is reachable on its control port.
     /// - Parameter peers: the nodes that cannot reach the control port; empty while it is reachable.
-    mutating func note(unreachable node: NodeInfo, from peers: [String], events: EventRecorder) {
+    mutating func record(unreachable node: NodeInfo, from peers: [String], events: EventRecorder) {
         guard !peers.isEmpty else { return portProblem = nil }
         let problem =
             "Heartbeats from \(peers.joined(separator: ", ")) do not reach the control port of \(node.name) at "
@@ -29,11 +29,11 @@ struct HostProblems {
         portProblem = Reason(.linkDown, problem + ". Re-replication is paused")
     }
 
-    mutating func note(tokenError error: String?) {
+    mutating func record(tokenError error: String?) {
         tokenProblem = error.map { "The controller cannot reload its tokens, so revoked tokens stay valid: \($0)" }
     }
 
-    mutating func note(diskIsFull isFull: Bool, events: EventRecorder) {
+    mutating func record(diskIsFull isFull: Bool, events: EventRecorder) {
         guard isFull != (diskProblem != nil) else { return }
         if isFull {
             let problem =

@@ -5,11 +5,11 @@ package struct NodeEndpoint: Hashable, Sendable {
     package var address: String
     /// Whether other nodes should be preferred, because this node is stopping or can't reach its peers, or because its
     /// heartbeat is overdue.
-    package var isDoubtful: Bool
+    package var isUnreliable: Bool
 
-    package init(name: String, address: String, isDoubtful: Bool = false) {
+    package init(name: String, address: String, isUnreliable: Bool = false) {
         self.name = name
         self.address = address
-        self.isDoubtful = isDoubtful
+        self.isUnreliable = isUnreliable
     }
 }

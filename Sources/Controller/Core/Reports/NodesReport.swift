@@ -12,17 +12,17 @@ struct NodesReport {
     /// name. O(partitions).
     func nodes() -> NodesDocument {
         let leading = leadingCounts()
-        var responses = view.state.members.map { document(for: $0, leading: leading) }
-        for name in view.settings.nodes where !responses.contains(where: { $0.name == name }) {
+        var documents = view.state.members.map { document(for: $0, leading: leading) }
+        for name in view.settings.nodes where !documents.contains(where: { $0.name == name }) {
             // A removed node is listed, as a problem, only while its process still sends heartbeats.
             let isRunning = rejections.wasRejected(name, after: view.now - view.settings.failAfterMilliseconds)
             guard view.state.node(named: name)?.isRemoved != true || isRunning else { continue }
-            responses.append(foreignNode(name) ?? waiting(name))
+            documents.append(foreignNode(name) ?? waitingNode(name))
         }
         let ranks = NodeDocument.State.worstFirst
         func rank(_ node: NodeDocument) -> Int { ranks.firstIndex(of: node.state) ?? 0 }
-        responses.sort { (rank($0), $0.name) < (rank($1), $1.name) }
-        return NodesDocument(nodes: responses)
+        documents.sort { (rank($0), $0.name) < (rank($1), $1.name) }
+        return NodesDocument(nodes: documents)
     }
 
     /// One node with its partitions.
@@ -32,7 +32,7 @@ struct NodesReport {
             guard view.isAwaited(name) else {
                 throw ControllerError(.unknownNode, "The cluster has no node named \(name).")
             }
-            var response = foreignNode(name) ?? waiting(name)
+            var response = foreignNode(name) ?? waitingNode(name)
             response.partitions = []
             return response
         }
@@ -48,7 +48,7 @@ struct NodesReport {
         }
     }
 
-    private func waiting(_ name: String) -> NodeDocument {
+    private func waitingNode(_ name: String) -> NodeDocument {
         let rejection = rejections[name].map { Reason(.nodeRejected, $0) }
         let cause: String =
             view.clusterMap?.dropped(named: name) == nil
@@ -56,34 +56,37 @@ struct NodesReport {
         return NodeDocument(
             name: name, state: rejection == nil ? .waiting : .failed,
             because: [rejection ?? Reason(.nodeWaiting, cause)],
-            weight: PlacementNode.standardWeight)
+            weight: PlacementNode.defaultWeight)
     }
 
     private func reportedReasons(of node: NodeID) -> [Reason] {
-        let conditions = view.conditions(of: node) + (view.reports[node]?.conditions ?? [])
+        let conditions = view.conditions(of: node) + (view.heartbeats[node]?.conditions ?? [])
         return view.healthReasons(of: node).map { message in
             Reason(conditions.first { $0.message == message }.map { ReasonCode($0.code) } ?? .nodeReported, message)
         }
     }
 
     private func document(for record: NodeRecord, leading: [NodeID: Int]) -> NodeDocument {
-        let report = view.reports[record.id]
+        let report = view.heartbeats[record.id]
         let status = view.detector.status(of: record.id)
         let replicas = view.clusterMap?.partitions.count { $0.contains(record.id) } ?? 0
-        let silent = max(0, view.now - (status?.lastHeard ?? view.startedAt))
+        let silenceMilliseconds = max(0, view.now - (status?.lastHeartbeatAt ?? view.startedAt))
         var reasons = reportedReasons(of: record.id)
         let state: NodeDocument.State
         switch status?.condition ?? .down {
         case .down, .lost:
             state = status?.isFailing == true || rejections[record.name] != nil ? .failed : .down
             if state == .down, report?.isStopping == true {
-                reasons = [Reason(.heartbeatMissing, "It was stopped \(Wording.duration(silent)) ago.")]
+                reasons = [Reason(.heartbeatMissing, "It was stopped \(Wording.duration(silenceMilliseconds)) ago.")]
             } else if state == .down {
-                reasons = [view.blockage(of: record.id).map { Reason(.init($0.code), $0.message) } ?? .silence(silent)]
+                reasons = [
+                    view.blockedEventLoopCondition(of: record.id).map { Reason(.init($0.code), $0.message) }
+                        ?? .heartbeatMissing(silenceMilliseconds)
+                ]
             }
         case .suspect:
             state = .suspect
-            reasons.append(.silence(silent))
+            reasons.append(.heartbeatMissing(silenceMilliseconds))
         case .up where view.isDegraded(record.id):
             state = .degraded
         case .up where record.isDraining:
@@ -91,19 +94,23 @@ struct NodesReport {
         case .up:
             state = view.clusterMap != nil && replicas == 0 ? .joining : .up
         }
-        let left = replicas + (view.clusterMap?.system?.contains(record.id) == true ? 1 : 0)
+        let replicasLeft = replicas + (view.clusterMap?.system?.contains(record.id) == true ? 1 : 0)
         if record.isDraining, status?.condition == .up {
             let removal: String = record.isRemovalDeferred == true ? " Stopping it removes it from the cluster." : ""
             reasons.append(
-                left == 0
+                replicasLeft == 0
                     ? Reason(.drained, "Drained: safe to stop." + removal)
-                    : Reason(.draining, "Draining: \(left) \(left == 1 ? "replica" : "replicas") left to move.")
+                    : Reason(
+                        .draining,
+                        "Draining: \(replicasLeft) \(replicasLeft == 1 ? "replica" : "replicas") left to move.")
             )
         }
-        if let refusal = rejections.displayed(record.name) { reasons.insert(Reason(.nodeRejected, refusal), at: 0) }
+        if let rejection = rejections.displayedReason(record.name) {
+            reasons.insert(Reason(.nodeRejected, rejection), at: 0)
+        }
         var response = NodeDocument(
-            name: record.name, state: state, because: reasons, weight: record.weight ?? PlacementNode.standardWeight)
-        if record.isDraining, left == 0 { response.drained = true }
+            name: record.name, state: state, because: reasons, weight: record.weight ?? PlacementNode.defaultWeight)
+        if record.isDraining, replicasLeft == 0 { response.drained = true }
         if record.isRemoving { response.removing = true }
         response.id = record.id.rawValue
         (response.address, response.peerAddress, response.zone) = (record.address, record.peerAddress, record.zone)
@@ -117,7 +124,7 @@ struct NodesReport {
             response.level = report.level
             response.quarantines = report.corruption?.quarantines
             response.verificationMismatches = report.corruption?.mismatches
-            response.lastHeartbeatMsAgo = silent
+            response.lastHeartbeatMsAgo = silenceMilliseconds
         }
         return response
     }
@@ -125,21 +132,22 @@ struct NodesReport {
     /// The document for a configured node that belongs to another cluster. `nil` unless a recovery is needed, because
     /// only then may the controller's state be the cause of the mismatch.
     private func foreignNode(_ name: String) -> NodeDocument? {
-        guard let (heartbeat, heardAt) = recovery.foreignNode(name, view) else { return nil }
-        let silent = max(0, view.now - heardAt)
-        let isUp = silent < view.settings.failAfterMilliseconds
+        guard let (heartbeat, lastHeartbeatAt) = recovery.foreignNode(name, view) else { return nil }
+        let silenceMilliseconds = max(0, view.now - lastHeartbeatAt)
+        let isUp = silenceMilliseconds < view.settings.failAfterMilliseconds
         let reason =
             isUp
-            ? Reason(.unknownCluster, "It belongs to a cluster that is unknown to the controller.") : .silence(silent)
+            ? Reason(.unknownCluster, "It belongs to a cluster that is unknown to the controller.")
+            : .heartbeatMissing(silenceMilliseconds)
         var response = NodeDocument(
             name: name, state: isUp ? .up : .down, because: [reason],
-            weight: heartbeat.weight ?? PlacementNode.standardWeight)
+            weight: heartbeat.weight ?? PlacementNode.defaultWeight)
         response.id = heartbeat.node.rawValue
         (response.address, response.peerAddress) = (heartbeat.address, heartbeat.peerAddress)
         (response.zone, response.backend, response.version) = (heartbeat.zone, heartbeat.backend, heartbeat.version)
         (response.keys, response.bytesOnDisk) = (heartbeat.keys, heartbeat.bytesOnDisk)
         response.describeBackend(from: heartbeat)
-        (response.leading, response.lastHeartbeatMsAgo) = (heartbeat.leading.count, silent)
+        (response.leading, response.lastHeartbeatMsAgo) = (heartbeat.leading.count, silenceMilliseconds)
         (response.incarnation, response.boot) = (String(heartbeat.incarnation, radix: 16), heartbeat.boot)
         return response
     }

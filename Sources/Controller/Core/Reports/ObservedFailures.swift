@@ -11,8 +11,8 @@ struct ObservedFailures {
     private struct Series {
         let reporter: NodeID
         let requests: FailedRequests
-        let first: Int
-        let last: Int
+        let firstAt: Int
+        let lastAt: Int
     }
 
     /// How long failures must last before they are reported: longer than the default timeout plus a failover, but short
@@ -22,15 +22,15 @@ struct ObservedFailures {
     private static let postOutageMilliseconds: Int = 2_000
     private static let maximumCauses: Int = 6
 
-    private(set) var reads: Set<Int> = []
-    private(set) var writes: Set<Int> = []
-    private var current: [Series] = []
-    private var since: Int = 0
+    private(set) var failingReadPartitions: Set<Int> = []
+    private(set) var failingWritePartitions: Set<Int> = []
+    private var activeSeries: [Series] = []
+    private var failingSince: Int = 0
 
     /// Collects the failures from the nodes' heartbeats. O(nodes), plus the size of the reported failures.
     init(_ view: ClusterView, _ history: HealthHistory, _ health: ClusterHealth) {
-        let count: Int = view.clusterMap?.partitions.count ?? 0
-        let all: [Series] = Self.series(view)
+        let partitionCount: Int = view.clusterMap?.partitions.count ?? 0
+        let all: [Series] = Self.reportedSeries(view)
         let delays: [Series] = all.filter { $0.requests.cause == .slowCommit }
         let delayed: Set<PartitionID> = Set(delays.flatMap(\.requests.partitions))
         let failures: [Series] = all.filter {
@@ -38,19 +38,23 @@ struct ObservedFailures {
                 ? !delayed.isDisjoint(with: $0.requests.partitions) : $0.requests.cause != .slowCommit
         }
         for period in Self.periods(of: failures) {
-            guard let first = period.first?.first,
-                period.contains(where: { $0.last - first >= Self.minimumDurationMilliseconds })
+            guard let first = period.first?.firstAt,
+                period.contains(where: { $0.lastAt - first >= Self.minimumDurationMilliseconds })
             else { continue }
             for series in period {
                 // Skip the partitions with an outage, which is reported separately.
                 let failing: [Int] = series.requests.partitions.map { Int($0.rawValue) }.filter {
-                    $0 < count && health.partition($0).writes
-                        && !Self.hasEnded(series, with: history.lastOutages[$0], view)
+                    $0 < partitionCount && health.partition($0).servesWrites
+                        && !Self.hasEnded(series, with: history.lastOutageAt[$0], view)
                 }
                 guard !failing.isEmpty else { continue }
-                if series.requests.isWrite { writes.formUnion(failing) } else { reads.formUnion(failing) }
-                current += series.requests.cause == .application ? delays : [series]
-                since = first
+                if series.requests.isWrite {
+                    failingWritePartitions.formUnion(failing)
+                } else {
+                    failingReadPartitions.formUnion(failing)
+                }
+                activeSeries += series.requests.cause == .application ? delays : [series]
+                failingSince = first
             }
         }
     }
@@ -61,20 +65,20 @@ struct ObservedFailures {
         // If no outage was recorded, treat the controller's start as the end of one, because an embedded controller
         // often starts when an outage has ended.
         guard let end = outage ?? (series.requests.cause == .leader ? view.startedAt : nil) else { return false }
-        return series.last <= end + postOutageMilliseconds && view.now >= end + 2 * postOutageMilliseconds
+        return series.lastAt <= end + postOutageMilliseconds && view.now >= end + 2 * postOutageMilliseconds
     }
 
     /// The failures that the nodes report. Nodes that are down or isolated are skipped: they are reported separately,
     /// and their failures are no evidence about the partitions.
-    private static func series(_ view: ClusterView) -> [Series] {
+    private static func reportedSeries(_ view: ClusterView) -> [Series] {
         view.state.members.flatMap { node -> [Series] in
-            guard let failures = view.reports[node.id]?.failures, let status = view.detector.status(of: node.id),
+            guard let failures = view.heartbeats[node.id]?.failures, let status = view.detector.status(of: node.id),
                 status.condition.isLive, !view.isIsolated(node.id)
             else { return [] }
             return failures.map {
                 Series(
-                    reporter: node.id, requests: $0, first: status.lastHeard - Int($0.sinceFirst),
-                    last: status.lastHeard - Int($0.sinceLast))
+                    reporter: node.id, requests: $0, firstAt: status.lastHeartbeatAt - Int($0.sinceFirst),
+                    lastAt: status.lastHeartbeatAt - Int($0.sinceLast))
             }
         }
     }
@@ -83,21 +87,22 @@ struct ObservedFailures {
     private static func periods(of all: [Series]) -> [[Series]] {
         var periods: [[Series]] = []
         var end: Int = .min
-        for series in all.sorted(by: { $0.first < $1.first }) {
-            if series.first > end + Int(FailedRequests.maximumGapMilliseconds) { periods.append([]) }
+        for series in all.sorted(by: { $0.firstAt < $1.firstAt }) {
+            if series.firstAt > end + Int(FailedRequests.maximumGapMilliseconds) { periods.append([]) }
             periods[periods.count - 1].append(series)
-            end = max(end, series.last)
+            end = max(end, series.lastAt)
         }
         return periods
     }
 
     func reason(_ view: ClusterView) -> Reason? {
-        guard !current.isEmpty else { return nil }
-        let subject: String = reads.isEmpty ? "Writes" : writes.isEmpty ? "Reads" : "Reads and writes"
+        guard !activeSeries.isEmpty else { return nil }
+        let subject: String =
+            failingReadPartitions.isEmpty ? "Writes" : failingWritePartitions.isEmpty ? "Reads" : "Reads and writes"
         return Reason(
             .requestsFailing,
-            "\(subject) have been failing for \(Wording.duration(view.now - since)), now in "
-                + "\(Wording.partitions(reads.union(writes).count)): \(causes(view).joined(separator: "; ")). Check "
+            "\(subject) have been failing for \(Wording.duration(view.now - failingSince)), now in "
+                + "\(Wording.partitions(failingReadPartitions.union(failingWritePartitions).count)): \(causes(view).joined(separator: "; ")). Check "
                 + "the disks and links of these nodes; kv status --probe tests each node")
     }
 
@@ -105,7 +110,7 @@ struct ObservedFailures {
     /// it is usually an effect of another cause.
     private func causes(_ view: ClusterView) -> [String] {
         func names(_ nodes: [NodeID]) -> String { Wording.list(Set(nodes).map(view.name).sorted()) }
-        let groups: [String: [Series]] = Dictionary(grouping: current) {
+        let groups: [String: [Series]] = Dictionary(grouping: activeSeries) {
             $0.requests.cause == .leader ? "" : "\($0.requests.cause.rawValue) \($0.requests.node)"
         }
         let causes: [(rank: Int, text: String)] = groups.values.map { group in

@@ -6,7 +6,7 @@ import KVProtocols
 struct PartitionsReport {
     let view: ClusterView
     let assessment: Assessment
-    let work: WorkProgress
+    let taskProgress: MoveTaskProgress
 
     /// All partitions, problems first. Empty before the first map.
     func document() -> PartitionsDocument {
@@ -16,12 +16,12 @@ struct PartitionsReport {
         let now = view.now
         var summary = PartitionCountsDocument()
         summary.total = map.partitions.count
-        summary.waiting = work.waiting
+        summary.waiting = taskProgress.waitingMoveCount
         var list = map.partitions.enumerated().map { index, membership in
             let assessed: Assessment.Partition = assessment.partitions[index]
             let (leader, state) = (assessed.leader, assessed.state)
             let quarantined = membership.everyone.filter { view.isQuarantined($0, in: index) }
-            let lagging = (leader?.lagging ?? []).filter { !quarantined.contains($0) } + quarantined
+            let lagging = (leader?.laggingMembers ?? []).filter { !quarantined.contains($0) } + quarantined
             switch state {
             case .ok: summary.ok += 1
             case .moving: summary.moving += 1
@@ -33,15 +33,15 @@ struct PartitionsReport {
                 previous: membership.previous?.map(view.name), leader: leader.map { view.name(of: $0.node) },
                 synced: leader.map { $0.isSynced && $0.epoch == membership.epoch } ?? false,
                 lagging: lagging.map(view.name), state: state,
-                progress: leader.flatMap { work.progress(of: index, $0) })
+                progress: leader.flatMap { taskProgress.progress(of: index, $0) })
             (response.reads, response.writes, response.redundancy) = (
-                assessed.reads, assessed.writes, assessed.redundancy
+                assessed.isReadable, assessed.isWritable, assessed.redundancy
             )
             if !quarantined.isEmpty { response.quarantined = quarantined.map(view.name) }
             let (quorum, count) = (membership.quorum ?? map.unsizedPolicy.quorum, membership.members.count)
-            let needed = (write: quorum.write(of: count), read: quorum.read(of: count))
-            if needed != (count / 2 + 1, count / 2 + 1) {
-                (response.writeQuorum, response.readQuorum) = (needed.write, needed.read)
+            let quorumSizes = (write: quorum.write(of: count), read: quorum.read(of: count))
+            if quorumSizes != (count / 2 + 1, count / 2 + 1) {
+                (response.writeQuorum, response.readQuorum) = (quorumSizes.write, quorumSizes.read)
             }
             return response
         }
@@ -51,6 +51,6 @@ struct PartitionsReport {
                 < (rank.firstIndex(of: right.state) ?? 0, right.partition)
         }
         return PartitionsDocument(
-            summary: summary, work: view.state.work.map { work.document($0, map, now: now) }, partitions: list)
+            summary: summary, work: view.state.work.map { taskProgress.document($0, map, now: now) }, partitions: list)
     }
 }

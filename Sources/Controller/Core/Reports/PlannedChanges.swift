@@ -12,7 +12,8 @@ struct PlannedChanges {
     /// The state of a partition without a leader: `.moving` during a planned leader change, and otherwise
     /// `.leaderless`.
     func leaderlessState(_ partition: Int, _ membership: Membership) -> PartitionsDocument.State {
-        guard healthHistory.gaps.hadLeader(partition), !healthHistory.gaps.isFault(partition), canElect(membership)
+        guard healthHistory.leadershipGaps.hadLeader(partition), !healthHistory.leadershipGaps.isFaulty(partition),
+            canElect(membership)
         else {
             return .leaderless
         }
@@ -22,12 +23,12 @@ struct PlannedChanges {
     /// Whether the members with a recent heartbeat and links to each other are enough to elect a leader.
     private func canElect(_ membership: Membership) -> Bool {
         guard let policy = view.clusterMap?.unsizedPolicy else { return false }
-        let heard = membership.everyone.filter { view.detector.status(of: $0)?.condition == .up }
-        func isMissing(_ node: NodeID, by other: NodeID) -> Bool {
-            view.reports[other]?.unreachable?.contains(node) == true
+        let upMembers = membership.everyone.filter { view.detector.status(of: $0)?.condition == .up }
+        func isUnreachable(_ node: NodeID, from other: NodeID) -> Bool {
+            view.heartbeats[other]?.unreachable?.contains(node) == true
         }
-        return heard.contains { candidate in
-            let linked = heard.filter { !isMissing($0, by: candidate) && !isMissing(candidate, by: $0) }
+        return upMembers.contains { candidate in
+            let linked = upMembers.filter { !isUnreachable($0, from: candidate) && !isUnreachable(candidate, from: $0) }
             return membership.canWork(with: linked, policy: policy)
         }
     }
@@ -36,12 +37,12 @@ struct PlannedChanges {
     /// seen every partition working.
     func isStarting(_ assessment: Assessment) -> Bool {
         assessment.partitions.contains(where: \.isStarting)
-            || view.state.members.contains { view.reports[$0.id] == nil && view.detector.isLive($0.id) }
+            || view.state.members.contains { view.heartbeats[$0.id] == nil && view.detector.isLive($0.id) }
     }
 
     /// Whether the node has been drained for its removal, and has reported that it is stopping.
     func isLeaving(_ node: NodeID) -> Bool {
-        view.reports[node]?.isStopping == true && view.state.members.contains { $0.id == node && $0.isRemoving }
+        view.heartbeats[node]?.isStopping == true && view.state.members.contains { $0.id == node && $0.isRemoving }
             && view.replicaCount(node) == 0
     }
 

@@ -11,8 +11,8 @@ package enum PolicyForecast {
     ) -> RedundancyDocument? {
         let placed: [PlacementNode] = nodes.enumerated().map { index, node in
             PlacementNode(
-                id: NodeID(UInt32(index + 1)), zone: node.zone, weight: node.weight ?? PlacementNode.standardWeight
-            ).excludingSiblings(isolatesZones)
+                id: NodeID(UInt32(index + 1)), zone: node.zone, weight: node.weight ?? PlacementNode.defaultWeight
+            ).withZoneIsolation(isolatesZones)
         }
         let sets: [[NodeID]] = Assignment.initial(nodes: placed, partitions: partitions, replicas: policy.replicas)
         return redundancy(of: policy, sets: sets.map { Membership(initial: $0, quorum: policy.quorum) }, nodes: placed)
@@ -26,9 +26,9 @@ package enum PolicyForecast {
         let map: ClusterMap = try view.currentMap()
         let nodes: [PlacementNode] = view.orderedMembers.map {
             PlacementNode(
-                id: $0.id, zone: $0.zone, keeps: !$0.isDraining, accepts: !$0.isDraining,
-                weight: $0.weight ?? PlacementNode.standardWeight
-            ).excludingSiblings(view.isolatesZones)
+                id: $0.id, zone: $0.zone, keepsReplicas: !$0.isDraining, acceptsReplicas: !$0.isDraining,
+                weight: $0.weight ?? PlacementNode.defaultWeight
+            ).withZoneIsolation(view.isolatesZones)
         }
         let (sets, shortage): ([[NodeID]], SpaceShortage) = Assignment.repaired(
             map.partitions.map(\.members), nodes: nodes, replicas: policy.replicas,
@@ -48,9 +48,9 @@ package enum PolicyForecast {
             if added + removed > 0 || old.quorum != policy.quorum { plan.partitions += 1 }
             (plan.added, plan.removed) = (plan.added + added, plan.removed + removed)
         }
-        let stored: UInt64 = view.reports.values.reduce(0) { $0 + $1.bytesOnDisk }
-        let replicas: Int = view.reports.keys.reduce(0) { $0 + view.replicaCount($1) }
-        plan.bytes = stored / UInt64(max(1, replicas)) * UInt64(plan.added)
+        let totalBytes: UInt64 = view.heartbeats.values.reduce(0) { $0 + $1.bytesOnDisk }
+        let replicas: Int = view.heartbeats.keys.reduce(0) { $0 + view.replicaCount($1) }
+        plan.bytes = totalBytes / UInt64(max(1, replicas)) * UInt64(plan.added)
         return plan
     }
 
@@ -62,7 +62,7 @@ package enum PolicyForecast {
             nodes: Dictionary(nodes.map { ($0.id, ClusterHealth.Node(zone: $0.zone)) }) { first, _ in first })
         return RedundancyDocument(
             weakestOf: sets.indices.map {
-                RedundancyDocument(copies: health.partition($0).copies, health.tolerance($0))
+                RedundancyDocument(copies: health.partition($0).completeReplicaCount, health.tolerance($0))
             })
     }
 }

@@ -8,14 +8,16 @@ extension ReplicationPolicy {
             return nodes > 1
                 ? "Each key has a single replica, so any failed node stops keys, and a lost disk loses them." : nil
         }
-        let rest = nodes < replicas ? " Add nodes, and the cluster automatically grows to \(replicas) replicas." : ""
+        let growthHint =
+            nodes < replicas ? " Add nodes, and the cluster automatically grows to \(replicas) replicas." : ""
         switch nodes {
-        case 1: return "With one node, each key has a single replica, so a disk failure loses data.\(rest)"
+        case 1: return "With one node, each key has a single replica, so a disk failure loses data.\(growthHint)"
         case 2 where quorum.read(of: 2) == 2:
-            return "With two nodes, both must be up: while one is down, no key can be read or written.\(rest)"
-        case _ where quorum.needsEveryReplica(of: min(nodes, replicas)): return "\(Quorum.noFailureWarning)\(rest)"
+            return "With two nodes, both must be up: while one is down, no key can be read or written.\(growthHint)"
+        case _ where quorum.needsEveryReplica(of: min(nodes, replicas)):
+            return "\(Quorum.noFailureWarning)\(growthHint)"
         case ..<replicas:
-            return "With \(nodes) nodes, each key has \(nodes) replicas instead of \(replicas).\(rest)"
+            return "With \(nodes) nodes, each key has \(nodes) replicas instead of \(replicas).\(growthHint)"
         default: return nil
         }
     }

@@ -10,8 +10,8 @@ struct PolicyStatus {
     ///
     /// The file can only raise the replication factor and the write quorum. Otherwise a mistake, or an old file that
     /// earlier releases ignored, could lower them, and the operator would notice only when a disk fails.
-    var wantedPolicy: ReplicationPolicy {
-        if let commanded = view.state.policy { return commanded }
+    var desiredPolicy: ReplicationPolicy {
+        if let operatorPolicy = view.state.policy { return operatorPolicy }
         guard let map = view.clusterMap, isFileWeaker(than: map.policy) else { return view.settings.policy }
         return map.policy
     }
@@ -21,31 +21,31 @@ struct PolicyStatus {
     }
 
     func document(of map: ClusterMap, alarm: LossAlarm) -> PolicyDocument {
-        let policy: ReplicationPolicy = map.level >= ClusterLevel.quorums ? wantedPolicy : map.policy
+        let policy: ReplicationPolicy = map.level >= ClusterLevel.quorums ? desiredPolicy : map.policy
         let replicaCapacity: Int = replicaCapacity
         // A standby has no record of the last `kv policy` command, so it infers the command from a policy that differs
         // from the configuration, as a recovery does.
-        let isCommanded: Bool =
+        let isSetByCommand: Bool =
             view.state.policy != nil || view.settings.mode == .standIn && policy != view.settings.policy
         var document = PolicyDocument(
             replicas: policy.replicas, writeQuorum: policy.write, readQuorum: policy.read,
-            source: isCommanded ? .command : .configuration, nodes: replicaCapacity,
-            partitionsLeft: map.partitions.count { !isInForce(policy, in: $0, replicaCapacity: replicaCapacity) })
-        (document.pending, document.unapplied) = (pendingChange(in: map, alarm: alarm), unapplied)
+            source: isSetByCommand ? .command : .configuration, nodes: replicaCapacity,
+            partitionsLeft: map.partitions.count { !isInEffect(policy, in: $0, replicaCapacity: replicaCapacity) })
+        (document.pending, document.unapplied) = (pendingChangeNote(in: map, alarm: alarm), unappliedNote)
         return document
     }
 
     /// Why the policy in the controller's configuration is not applied; `nil` if it is applied, or has not been edited
     /// since `kv policy` overrode it.
-    var unapplied: String? {
+    var unappliedNote: String? {
         let configured: ReplicationPolicy = view.settings.policy
         // A standby has no record of the last `kv policy` command, and would advise undoing that command.
         guard let map = view.clusterMap, view.settings.mode != .standIn else { return nil }
-        if map.level < ClusterLevel.quorums, map.policy != wantedPolicy {
-            return "The policy changes from \(Self.describe(map.policy)) to \(Self.describe(wantedPolicy)) when the "
+        if map.level < ClusterLevel.quorums, map.policy != desiredPolicy {
+            return "The policy changes from \(Self.describe(map.policy)) to \(Self.describe(desiredPolicy)) when the "
                 + "upgrade is finished (kv upgrade)"
         }
-        guard configured != wantedPolicy, configured != view.state.overriddenPolicy else { return nil }
+        guard configured != desiredPolicy, configured != view.state.overriddenPolicy else { return nil }
         let cause: String = view.state.policy == nil ? "is weaker than the current policy" : "kv policy has overridden,"
         return
             "The controller's configuration specifies \(Self.describe(configured)), which \(cause) and is not applied "
@@ -54,11 +54,13 @@ struct PolicyStatus {
 
     /// A note that lists the nodes whose configured policy matches neither the controller's configuration nor the
     /// cluster's policy; `nil` if there are none.
-    var unappliedOnNodes: String? {
-        let known: [ReplicationPolicy] = [view.settings.policy, wantedPolicy]
-        let policies: [ReplicationPolicy] = view.state.members.compactMap { view.reports[$0.id]?.policy }
-        guard view.clusterMap != nil, let other = policies.first(where: { !known.contains($0) }) else { return nil }
-        let names: [String] = view.state.members.filter { view.reports[$0.id]?.policy == other }.map(\.name)
+    var unappliedOnNodesNote: String? {
+        let expectedPolicies: [ReplicationPolicy] = [view.settings.policy, desiredPolicy]
+        let policies: [ReplicationPolicy] = view.state.members.compactMap { view.heartbeats[$0.id]?.policy }
+        guard view.clusterMap != nil, let other = policies.first(where: { !expectedPolicies.contains($0) }) else {
+            return nil
+        }
+        let names: [String] = view.state.members.filter { view.heartbeats[$0.id]?.policy == other }.map(\.name)
         return "The cluster.replication setting of \(names.joined(separator: ", ")) differs from the controller's, and "
             + "is not applied. Copy the controller's setting, or apply this one: \(Self.command(for: other))"
     }
@@ -69,7 +71,7 @@ struct PolicyStatus {
 
     /// A note on why the change to the map's policy is still pending; `nil` if all partitions have the policy's replica
     /// count and quorum sizes.
-    private func pendingChange(in map: ClusterMap, alarm: LossAlarm) -> String? {
+    private func pendingChangeNote(in map: ClusterMap, alarm: LossAlarm) -> String? {
         let replicas = min(map.policy.replicas, replicaCapacity)
         let pending = map.partitions.enumerated().filter { _, partition in
             // The previous member set stays in effect until the move ends.
@@ -94,8 +96,8 @@ struct PolicyStatus {
                 + "with its data, run kv recover"
         }
         if alarm.isRaised { return "\(prefix) the failed nodes to return or the alarm to be acknowledged (kv alarm)" }
-        let healthy = view.capacity(
-            of: view.state.members.filter { !$0.isDraining && view.detector.isLive($0.id) && !view.isDegraded($0.id) })
+        let healthy = view.maximumReplicasPerPartition(
+            on: view.state.members.filter { !$0.isDraining && view.detector.isLive($0.id) && !view.isDegraded($0.id) })
         if healthy < replicas, !pending.contains(where: \.element.isJoint) {
             return "\(prefix) \(replicas) healthy nodes (currently \(healthy))"
         }
@@ -113,14 +115,14 @@ struct PolicyStatus {
             view.isolatesZones && replicaCapacity < map.policy.replicas
             ? "isolate_zones counts the nodes of a zone as one node. " : ""
         let remark: String? =
-            map.policy == wantedPolicy ? map.policy.remark(nodes: replicaCapacity).map { prefix + $0 } : nil
-        return [remark, pendingChange(in: map, alarm: alarm), unapplied, unappliedOnNodes].compactMap { $0 }
+            map.policy == desiredPolicy ? map.policy.remark(nodes: replicaCapacity).map { prefix + $0 } : nil
+        return [remark, pendingChangeNote(in: map, alarm: alarm), unappliedNote, unappliedOnNodesNote].compactMap { $0 }
     }
 
     /// The number of nodes that may hold replicas.
-    var replicaCapacity: Int { view.capacity(of: view.state.members.filter { !$0.isDraining }) }
+    var replicaCapacity: Int { view.maximumReplicasPerPartition(on: view.state.members.filter { !$0.isDraining }) }
 
-    private func isInForce(_ policy: ReplicationPolicy, in partition: Membership, replicaCapacity: Int) -> Bool {
+    private func isInEffect(_ policy: ReplicationPolicy, in partition: Membership, replicaCapacity: Int) -> Bool {
         !partition.isJoint && partition.members.count == min(policy.replicas, replicaCapacity)
             && (partition.quorum ?? view.clusterMap?.unsizedPolicy.quorum) == policy.quorum
     }

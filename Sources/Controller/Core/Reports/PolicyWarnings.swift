@@ -6,10 +6,10 @@ struct PolicyWarnings {
     private var wasLogged: (own: Bool, nodes: Bool) = (false, false)
 
     mutating func log(_ status: PolicyStatus, to logger: Logger) {
-        let (own, nodes): (String?, String?) = (status.unapplied, status.unappliedOnNodes)
-        for case let text? in [wasLogged.own ? nil : own, wasLogged.nodes ? nil : nodes] {
+        let (controllerNote, nodesNote): (String?, String?) = (status.unappliedNote, status.unappliedOnNodesNote)
+        for case let text? in [wasLogged.own ? nil : controllerNote, wasLogged.nodes ? nil : nodesNote] {
             logger.warning("replication policy not applied", metadata: ["reason": "\(text)"])
         }
-        wasLogged = (own != nil, nodes != nil)
+        wasLogged = (controllerNote != nil, nodesNote != nil)
     }
 }

@@ -13,7 +13,7 @@ struct Reason {
         self.node = node
     }
 
-    static func silence(_ milliseconds: Int) -> Reason {
+    static func heartbeatMissing(_ milliseconds: Int) -> Reason {
         Reason(.heartbeatMissing, "It has sent no heartbeat for \(Wording.duration(milliseconds)).")
     }
 }

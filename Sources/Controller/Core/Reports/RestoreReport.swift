@@ -10,7 +10,7 @@ enum RestoreReport {
     private static let maximumNotes = 4
 
     /// The audit record of the start or end of a restore, with the key prefix and the partitions that it applies to.
-    private struct Report {
+    private struct RestoreRecord {
         let event: ClusterEvent
         let time: String
         let prefix: [UInt8]
@@ -35,10 +35,12 @@ enum RestoreReport {
         /// checksum, so two such labels match only if they are identical.
         func includes(partitions label: Substring?) -> Bool {
             guard let partitions, partitions != label else { return true }
-            guard let own = Wording.ranges(in: partitions), let others = label.flatMap(Wording.ranges(in:)) else {
+            guard let restoredRanges = Wording.parseRanges(in: partitions),
+                let requiredRanges = label.flatMap(Wording.parseRanges(in:))
+            else {
                 return false
             }
-            return others.allSatisfy { other in own.contains { other.clamped(to: $0) == other } }
+            return requiredRanges.allSatisfy { other in restoredRanges.contains { other.clamped(to: $0) == other } }
         }
 
         /// Whether the restore left no key missing. A restore that kept existing keys with different values exits with
@@ -51,47 +53,50 @@ enum RestoreReport {
 
         /// Whether this end record completes the restore that began with `start`. The two records can come from
         /// different nodes, so the end record may be later either by its order in the log or by its timestamp.
-        func covers(_ start: Report) -> Bool {
+        func covers(_ start: RestoreRecord) -> Bool {
             start.prefix.starts(with: prefix) && includes(partitions: start.partitions)
                 && (event.id > start.event.id || time >= start.time)
         }
     }
 
     /// The start events of the restores that no later complete restore has covered, shortest prefix first.
-    static func unfinished(in events: [ClusterEvent]) -> [ClusterEvent] { open(in: events).map(\.event) }
+    static func unfinished(in events: [ClusterEvent]) -> [ClusterEvent] { unfinishedStarts(in: events).map(\.event) }
 
-    static func unrestored(_ lost: LostPartitions?, wall: Int) -> [Int] {
+    /// The partitions that a recovery has lost and that no restore has covered yet; empty once the report has expired.
+    static func unrestoredPartitions(_ lost: LostPartitions?, wall: Int) -> [Int] {
         lost.flatMap { wall < $0.wall + lifetimeMilliseconds ? $0.numbers : nil } ?? []
     }
 
     /// The partitions that are still lost after the event, which may be the end of a restore.
     static func remainder(of lost: LostPartitions, after event: ClusterEvent) -> LostPartitions? {
-        guard let end = Report(event, action: "snapshot.restore_end"), end.isComplete, end.prefix.isEmpty else {
+        guard let end = RestoreRecord(event, action: "snapshot.restore_end"), end.isComplete, end.prefix.isEmpty else {
             return lost
         }
         guard !end.includes(partitions: Wording.label(ofPartitions: lost.numbers)[...]) else { return nil }
-        let rest: [Int] = lost.numbers.filter { !end.includes(partitions: "\($0)") }
-        return rest.isEmpty ? nil : LostPartitions(numbers: rest, wall: lost.wall)
+        let stillLost: [Int] = lost.numbers.filter { !end.includes(partitions: "\($0)") }
+        return stillLost.isEmpty ? nil : LostPartitions(numbers: stillLost, wall: lost.wall)
     }
 
     static func notes(_ events: [ClusterEvent], wall: Int) -> [String] {
-        let oldest: String = ControllerClock.text(ofWall: wall - lifetimeMilliseconds)
-        return open(in: events.filter { $0.audit?.time ?? "" > oldest }).map { start in
+        let oldest: String = ControllerClock.iso8601Text(ofWallMilliseconds: wall - lifetimeMilliseconds)
+        return unfinishedStarts(in: events.filter { $0.audit?.time ?? "" > oldest }).map { start in
             let keys: String = start.event.audit?.target.map { " (\($0))" } ?? ""
             return "The restore that started at \(start.time.prefix(19))Z has not reported that it is complete, so "
                 + "keys may be missing. If it is no longer running, repeat its kv snapshot restore command\(keys)"
         }
     }
 
-    private static func open(in events: [ClusterEvent]) -> [Report] {
-        let ends: [Report] = events.compactMap { Report($0, action: "snapshot.restore_end") }.filter(\.isComplete)
-        var open: [Report] = []
+    private static func unfinishedStarts(in events: [ClusterEvent]) -> [RestoreRecord] {
+        let ends: [RestoreRecord] = events.compactMap { RestoreRecord($0, action: "snapshot.restore_end") }.filter(
+            \.isComplete)
+        var starts: [RestoreRecord] = []
         for event in events.reversed() where event.audit?.outcome == AuditRecord.Outcome.started.rawValue {
-            guard let start = Report(event, action: "snapshot.restore"), !ends.contains(where: { $0.covers(start) }),
-                !open.contains(where: { $0.prefix == start.prefix && $0.partitions == start.partitions })
+            guard let start = RestoreRecord(event, action: "snapshot.restore"),
+                !ends.contains(where: { $0.covers(start) }),
+                !starts.contains(where: { $0.prefix == start.prefix && $0.partitions == start.partitions })
             else { continue }
-            open.append(start)
+            starts.append(start)
         }
-        return Array(open.sorted { $0.prefix.count < $1.prefix.count }.prefix(maximumNotes))
+        return Array(starts.sorted { $0.prefix.count < $1.prefix.count }.prefix(maximumNotes))
     }
 }

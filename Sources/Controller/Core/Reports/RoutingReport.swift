@@ -47,31 +47,33 @@ struct RoutingReport {
 
     /// Nodes that are up, in the order of the configuration file.
     func reachableNodes() -> [NodeEndpoint] {
-        let doubtful = doubtfulNodes()
+        let unreliable = unreliableNodeNames()
         let members = view.orderedMembers.filter { view.detector.isLive($0.id) }.map { member in
-            NodeEndpoint(name: member.name, address: member.address, isDoubtful: doubtful.contains(member.name))
+            NodeEndpoint(name: member.name, address: member.address, isUnreliable: unreliable.contains(member.name))
         }
         return members
     }
 
-    func doubtfulNodes() -> Set<String> {
+    /// The names of the live nodes to avoid when forwarding requests: nodes that are stopping, unresponsive or cut off
+    /// from most of their peers, or whose heartbeat is overdue.
+    func unreliableNodeNames() -> Set<String> {
         let now = view.now
-        let latest = max(1_000, 2 * view.settings.heartbeatMilliseconds + 200)
-        let doubtful = view.state.members.filter { member in
+        let maximumHeartbeatAge = max(1_000, 2 * view.settings.heartbeatMilliseconds + 200)
+        let unreliable = view.state.members.filter { member in
             guard view.detector.isLive(member.id), let status = view.detector.status(of: member.id) else {
                 return false
             }
-            let report = view.reports[member.id]
+            let report = view.heartbeats[member.id]
             let others = view.state.members.filter { $0.id != member.id && view.detector.isLive($0.id) }
             // A link needs both directions, and only the node that dials reports a failure.
-            let lost = others.filter { other in
+            let unreachablePeers = others.filter { other in
                 report?.unreachable?.contains(other.id) == true
-                    || view.reports[other.id]?.unreachable?.contains(member.id) == true
+                    || view.heartbeats[other.id]?.unreachable?.contains(member.id) == true
             }
-            let isInMinority = 2 * lost.count > others.count
+            let isInMinority = 2 * unreachablePeers.count > others.count
             return report?.isStopping == true || isInMinority || view.isUnresponsive(member.id)
-                || now - status.lastHeard > latest
+                || now - status.lastHeartbeatAt > maximumHeartbeatAge
         }
-        return Set(doubtful.map(\.name))
+        return Set(unreliable.map(\.name))
     }
 }

@@ -15,18 +15,18 @@ struct UpgradeStatus {
 
     /// The names of members, except removed ones, that have not reported that they support the cluster version `level`.
     func membersBelow(_ level: Int) -> [String] {
-        view.state.members.filter { (view.reports[$0.id]?.level ?? ClusterLevel.oldest) < level }.map(\.name)
+        view.state.members.filter { (view.heartbeats[$0.id]?.level ?? ClusterLevel.oldest) < level }.map(\.name)
     }
 
     /// Notes about the next step of an unfinished upgrade. These are not health reasons, because the cluster serves
     /// normally.
     func notes() -> [String] {
         guard let map = view.clusterMap, map.level < ClusterLevel.newest else { return [] }
-        let old = membersBelow(ClusterLevel.newest)
+        let outdatedNodes = membersBelow(ClusterLevel.newest)
         let next =
-            old.isEmpty
+            outdatedNodes.isEmpty
             ? "all nodes run the new release, so you can run kv upgrade finish"
-            : "still on the old release: \(old.joined(separator: ", "))"
+            : "still on the old release: \(outdatedNodes.joined(separator: ", "))"
         return ["The upgrade to cluster level \(ClusterLevel.newest) is unfinished; \(next)"]
     }
 }

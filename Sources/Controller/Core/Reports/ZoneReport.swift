@@ -13,10 +13,10 @@ struct ZoneReport {
                 .nodeDegraded, "\($0.name) has no zone, which isolate_zones requires. Set its zone and restart it",
                 node: $0.name)
         }
-        let crowded: Int = crowdedPartitions(by: \.zone)
-        guard crowded > 0, !lacksZones else { return reasons }
+        let colocatedCount: Int = countColocatedPartitions(by: \.zone)
+        guard colocatedCount > 0, !lacksZones else { return reasons }
         let message: String =
-            "Two replicas share a zone in \(Wording.partitions(crowded)), despite isolate_zones. Rebalancing "
+            "Two replicas share a zone in \(Wording.partitions(colocatedCount)), despite isolate_zones. Rebalancing "
             + "separates them when all nodes are up"
         reasons.append(Reason(.underReplicated, message))
         return reasons
@@ -25,10 +25,12 @@ struct ZoneReport {
     private var lacksZones: Bool { PolicyStatus(view: view).replicaCapacity < view.clusterMap?.policy.replicas ?? 0 }
 
     func notes(_ assessment: Assessment) -> [String] {
-        var notes: [String] = criticalZones(assessment)
-        if view.isolatesZones, lacksZones, case let crowded = crowdedPartitions(by: \.zone), crowded > 0 {
+        var notes: [String] = criticalZoneNotes(assessment)
+        if view.isolatesZones, lacksZones, case let colocatedCount = countColocatedPartitions(by: \.zone),
+            colocatedCount > 0
+        {
             notes.append(
-                "Two replicas share a zone in \(Wording.partitions(crowded)), despite isolate_zones, because there are "
+                "Two replicas share a zone in \(Wording.partitions(colocatedCount)), despite isolate_zones, because there are "
                     + "fewer zones than replicas. Add a zone")
         }
         if view.settings.isolatesZones, view.clusterMap != nil, !view.isolatesZones {
@@ -36,10 +38,10 @@ struct ZoneReport {
         }
         // This is a note and not a health reason, because containers and NAT can give different machines the same
         // address.
-        let shared: Int = crowdedPartitions { Self.remoteHost(of: $0.address) }
-        if shared > 0 {
+        let sameHostCount: Int = countColocatedPartitions { Self.remoteHost(of: $0.address) }
+        if sameHostCount > 0 {
             notes.append(
-                "Two replicas are on nodes that advertise the same host in \(Wording.partitions(shared)). If these "
+                "Two replicas are on nodes that advertise the same host in \(Wording.partitions(sameHostCount)). If these "
                     + "nodes share a machine, give them the same zone and set cluster.isolate_zones")
         }
         return notes
@@ -47,7 +49,7 @@ struct ZoneReport {
 
     /// A note about the zones whose failure would make partitions unavailable. Only healthy partitions are considered:
     /// failed nodes and moves make a zone critical only temporarily, and are reported separately.
-    private func criticalZones(_ assessment: Assessment) -> [String] {
+    private func criticalZoneNotes(_ assessment: Assessment) -> [String] {
         let zones: [String] = assessment.partitions.indices.filter { assessment.partitions[$0].state == .ok }
             .compactMap(assessment.health.criticalZone)
         let names: [String] = Set(zones).sorted()
@@ -59,13 +61,18 @@ struct ZoneReport {
         ]
     }
 
-    private func crowdedPartitions(by place: (NodeRecord) -> String) -> Int {
+    /// The number of partitions that have two replicas in one failure domain, such as a zone or a host.
+    private func countColocatedPartitions(by failureDomain: (NodeRecord) -> String) -> Int {
         let nodes: [PlacementNode] = view.state.members.map {
-            PlacementNode(id: $0.id, zone: place($0)).excludingSiblings(true)
+            PlacementNode(id: $0.id, zone: failureDomain($0)).withZoneIsolation(true)
         }
-        guard let map = view.clusterMap, ZoneIsolation.count(nodes.map(\.zone)) < nodes.count else { return 0 }
+        guard let map = view.clusterMap, ZoneIsolation.distinctZoneCount(nodes.map(\.zone)) < nodes.count else {
+            return 0
+        }
         let isolation = ZoneIsolation(nodes)
-        return map.partitions.count { isolation.isCrowded($0.members) || isolation.isCrowded($0.previous ?? []) }
+        return map.partitions.count {
+            isolation.hasSharedZone($0.members) || isolation.hasSharedZone($0.previous ?? [])
+        }
     }
 
     /// The host part of the address; empty for a loopback address.

@@ -7,7 +7,7 @@ import Logging
 struct Standby {
     /// How long the controller must be missing before heartbeats start the standby's core. A shorter absence is an
     /// ordinary election.
-    private static let delay: Int = 1_000
+    private static let startDelay: Int = 1_000
     /// An upper bound on the interval at which a node without a controller searches for one.
     private static let maximumSearchInterval: Int = 5_000
     /// The interval of the simulated ticks. It is shorter than the gap that the failure detector interprets as a pause
@@ -17,19 +17,19 @@ struct Standby {
     private static let noOpLogger = Logger(label: "kv.standby") { _ in SwiftLogNoOpLogHandler() }
 
     /// One period without a controller.
-    private struct Period {
-        let begunAt: Int
+    private struct ControllerOutage {
+        let startedAt: Int
         /// When this process last had evidence that there is still no controller.
         var confirmedAt: Int
-        var tickedAt: Int
-        var heardAt: [NodeID: Int] = [:]
+        var lastTickAt: Int
+        var lastHeartbeatAt: [NodeID: Int] = [:]
         var core: ControllerCore?
     }
 
     private let host: String?
     private var settings: ControllerSettings
     private let clock: ControllerClock
-    private var period: Period?
+    private var outage: ControllerOutage?
 
     /// Creates a standby.
     /// - Parameter host: the name of the node that runs this standby; `nil` in a separate controller.
@@ -46,11 +46,11 @@ struct Standby {
             map.node(heartbeat.node)?.name == heartbeat.name, !isDropped(by: heartbeat, in: map)
         else { return }
         let now: Int = clock.monotonic()
-        var current: Period = currentPeriod(now: now)
-        current.heardAt[heartbeat.node] = now
+        var current: ControllerOutage = currentOutage(now: now)
+        current.lastHeartbeatAt[heartbeat.node] = now
         if host == nil || heartbeat.name == host { current.confirmedAt = now }
-        period = current
-        guard current.core != nil || now - current.begunAt >= Self.delay, let core = try core(for: status)
+        outage = current
+        guard current.core != nil || now - current.startedAt >= Self.startDelay, let core = try core(for: status)
         else { return }
         // Discard the reply or the error. Either would be a decision about the node, which only an active controller
         // may send.
@@ -62,45 +62,50 @@ struct Standby {
     mutating func core(for status: SystemStatus) throws(StorageError) -> ControllerCore? {
         guard let map = status.map, (map.system != nil) == (host != nil) else { return nil }
         let now: Int = clock.monotonic()
-        var current: Period = currentPeriod(now: now)
-        defer { period = current }
+        var current: ControllerOutage = currentOutage(now: now)
+        defer { outage = current }
         if current.core?.clusterMap?.epoch != map.epoch {
             // The random generator is used only for IDs that never leave this core.
             current.core = try ControllerCore(
                 settings: settings, persistence: VolatileState(map, record: .absent), logger: Self.noOpLogger,
                 clock: clock,
                 random: SystemRandomNumberGenerator())
-            current.tickedAt = now
+            current.lastTickAt = now
         }
         current.core?.note(standbyContext(current, status, map, now: now))
-        while now - current.tickedAt >= 100 {
-            current.tickedAt = min(now, current.tickedAt + Self.tickInterval)
-            current.core?.tick(nowMilliseconds: current.tickedAt)
+        while now - current.lastTickAt >= 100 {
+            current.lastTickAt = min(now, current.lastTickAt + Self.tickInterval)
+            current.core?.tick(nowMilliseconds: current.lastTickAt)
         }
         return current.core
     }
 
+    /// Whether the heartbeat's sender reports that a recovery has dropped the node that runs this standby.
     private func isDropped(by heartbeat: Heartbeat, in map: ClusterMap) -> Bool {
         heartbeat.dropped?.contains { host != nil && map.node($0)?.name == host } == true
     }
 
-    private func currentPeriod(now: Int) -> Period {
-        if let period, now - period.confirmedAt < Self.maximumSearchInterval + settings.heartbeatMilliseconds {
-            return period
+    private func currentOutage(now: Int) -> ControllerOutage {
+        if let outage, now - outage.confirmedAt < Self.maximumSearchInterval + settings.heartbeatMilliseconds {
+            return outage
         }
-        return Period(begunAt: now, confirmedAt: now, tickedAt: now)
+        return ControllerOutage(startedAt: now, confirmedAt: now, lastTickAt: now)
     }
 
-    private func standbyContext(_ period: Period, _ status: SystemStatus, _ map: ClusterMap, now: Int) -> StandbyContext
+    private func standbyContext(_ outage: ControllerOutage, _ status: SystemStatus, _ map: ClusterMap, now: Int)
+        -> StandbyContext
     {
         // The maximum time between two heartbeats from a node that is searching for a controller. A search takes up to
         // 2 s, and tries only eight of the nodes that do not replicate the controller's state.
-        let window: Int = (2_000 + 2 * settings.heartbeatMilliseconds) * (1 + map.nodes.count / 8)
-        let own: NodeID? = host.flatMap { map.node(named: $0)?.id }
-        let running: Set<NodeID> = Set(map.nodes.map(\.id).filter { $0 == own || status.connected.contains($0) })
+        let maximumHeartbeatGap: Int = (2_000 + 2 * settings.heartbeatMilliseconds) * (1 + map.nodes.count / 8)
+        let hostID: NodeID? = host.flatMap { map.node(named: $0)?.id }
+        let runningNodes: Set<NodeID> = Set(
+            map.nodes.map(\.id).filter { $0 == hostID || status.connectedPeers.contains($0) })
         return StandbyContext(
-            host: host, leader: status.leader, running: running,
-            withoutHeartbeat: running.filter { node in period.heardAt[node].map { now - $0 > window } ?? true })
+            host: host, leader: status.leader, runningNodes: runningNodes,
+            nodesWithoutHeartbeat: runningNodes.filter { node in
+                outage.lastHeartbeatAt[node].map { now - $0 > maximumHeartbeatGap } ?? true
+            })
     }
 }
 
@@ -111,7 +116,7 @@ struct StandbyContext {
     /// The node that is elected as the controller but does not respond, if any.
     let leader: NodeID?
     /// The node that runs the standby, and the peers to which that node has a link.
-    let running: Set<NodeID>
+    let runningNodes: Set<NodeID>
     /// The running nodes whose heartbeats do not arrive here, probably because they have found a controller.
-    let withoutHeartbeat: Set<NodeID>
+    let nodesWithoutHeartbeat: Set<NodeID>
 }

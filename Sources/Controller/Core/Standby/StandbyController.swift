@@ -6,7 +6,7 @@ import Logging
 package actor StandbyController {
     private var standby: Standby
     private var isFailureLogged: Bool = false
-    private let watched: QueueExecutor
+    private let controllerExecutor: QueueExecutor
     private let status: @Sendable () -> SystemStatus
     private let logger: Logger
     private let executor = QueueExecutor(label: "kv.standby")
@@ -14,25 +14,25 @@ package actor StandbyController {
     nonisolated package var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
     /// Creates the standby and its queue.
-    /// - Parameter watched: the executor of the controller in this process, which is checked for stalls.
+    /// - Parameter controllerExecutor: the executor of the controller in this process, which is checked for stalls.
     init(
-        host: String?, settings: ControllerSettings, watching watched: QueueExecutor, logger: Logger,
+        host: String?, settings: ControllerSettings, watching controllerExecutor: QueueExecutor, logger: Logger,
         status: @escaping @Sendable () -> SystemStatus
     ) {
         standby = Standby(host: host, settings: settings, clock: .system)
-        self.watched = watched
+        self.controllerExecutor = controllerExecutor
         self.logger = logger
         self.status = status
     }
 
-    nonisolated package var isControllerStalled: Bool { watched.isStalled }
+    nonisolated package var isControllerStalled: Bool { controllerExecutor.isStalled }
 
     /// The result of a call to the controller; `nil` if the controller is stalled, or the call does not return
     /// within 2 s.
-    nonisolated package func unlessStalled<Value: Sendable>(_ call: @escaping @Sendable () async throws -> Value)
+    nonisolated package func callUnlessStalled<Value: Sendable>(_ call: @escaping @Sendable () async throws -> Value)
         async throws -> Value?
     {
-        guard !watched.isStalled else { return nil }
+        guard !controllerExecutor.isStalled else { return nil }
         return try await withThrowingTaskGroup(of: Value?.self) { group in
             defer { group.cancelAll() }
             group.addTask { try await abandonable(call) }
@@ -46,7 +46,7 @@ package actor StandbyController {
 
     /// See `Standby.recordHeartbeat`.
     package func recordHeartbeat(_ heartbeat: Heartbeat) {
-        do { try standby.recordHeartbeat(heartbeat, status()) } catch { report(error) }
+        do { try standby.recordHeartbeat(heartbeat, status()) } catch { logFailureOnce(error) }
     }
 
     /// A read-only controller for one request; see `Standby.core`.
@@ -56,12 +56,12 @@ package actor StandbyController {
                 Controller(Controller.SharedCore(core: $0, executor: executor))
             }
         } catch {
-            report(error)
+            logFailureOnce(error)
             return nil
         }
     }
 
-    private func report(_ error: StorageError) {
+    private func logFailureOnce(_ error: StorageError) {
         if !isFailureLogged { logger.error("failed to read the saved cluster map", metadata: ["error": "\(error)"]) }
         isFailureLogged = true
     }

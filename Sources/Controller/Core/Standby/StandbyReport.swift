@@ -15,16 +15,18 @@ struct StandbyReport {
     }
 
     /// The nodes that appear to be running, but whose state is unknown.
-    private var withoutHeartbeat: [NodeID] {
-        guard standbyContext.host == nil else { return standbyContext.withoutHeartbeat.sorted() }
-        return view.state.members.map(\.id).filter { view.detector.isLive($0) && view.reports[$0] == nil }
+    private var nodesWithoutHeartbeat: [NodeID] {
+        guard standbyContext.host == nil else { return standbyContext.nodesWithoutHeartbeat.sorted() }
+        return view.state.members.map(\.id).filter { view.detector.isLive($0) && view.heartbeats[$0] == nil }
     }
 
     /// Whether enough replicas of the controller's state are running, so that the fix is to repair their disks or links
     /// rather than to bring nodes back. Always `true` for a separate controller.
-    var needsRepair: Bool {
+    var needsOnlyRepair: Bool {
         guard let system = view.clusterMap?.system else { return true }
-        let live: [NodeID] = system.everyone.filter { view.detector.isLive($0) || view.blockage(of: $0) != nil }
+        let live: [NodeID] = system.everyone.filter {
+            view.detector.isLive($0) || view.blockedEventLoopCondition(of: $0) != nil
+        }
         return system.canWork(with: live, policy: .standard)
             && (standbyContext.leader != nil || live.contains(where: view.isUnresponsive))
     }
@@ -34,13 +36,13 @@ struct StandbyReport {
             return Reason(
                 .controllerStorageFailed, "The controller is blocked, so re-replication is paused. Check its disk")
         }
-        guard !needsRepair else {
+        guard !needsOnlyRepair else {
             return Reason(
                 .noController,
                 "No controller is active, because none can save its state or be reached. Re-replication is paused. "
                     + "Check the disks, links and logs of \(Wording.list(system.everyone.map(view.name).sorted()))")
         }
-        let missing: [String] = system.everyone.filter { view.reports[$0] == nil || !view.detector.isLive($0) }
+        let missing: [String] = system.everyone.filter { view.heartbeats[$0] == nil || !view.detector.isLive($0) }
             .map(view.name)
         let cause: String = missing.isEmpty ? "" : " (no heartbeat from \(missing.joined(separator: ", ")))"
         return Reason(
@@ -66,19 +68,19 @@ struct StandbyReport {
             .filter { [.requestsFailing, .nodeDegraded, .nodeFailed, .linkDown].contains($0.code) }
     }
 
-    /// Removes the conclusions that depend on the heartbeats of the nodes in `withoutHeartbeat`.
-    func restrict(_ state: inout StateDocument) {
-        let names: [String] = withoutHeartbeat.map(view.name)
-        guard !names.isEmpty, view.leftBehind.isEmpty else { return }
-        let absence: Reason =
+    /// Removes the conclusions that depend on the heartbeats of the nodes in `nodesWithoutHeartbeat`.
+    func restrictToPartialView(_ state: inout StateDocument) {
+        let names: [String] = nodesWithoutHeartbeat.map(view.name)
+        guard !names.isEmpty, view.droppedMembers.isEmpty else { return }
+        let noControllerReason: Reason =
             standbyContext.host.map {
                 Reason(.noController, "\($0) cannot reach the controller. Check its links, or query another node")
             } ?? reason
-        let partial = Reason(
+        let partialViewReason = Reason(
             .partialView,
             "This view is partial, because it lacks the heartbeats of \(Wording.list(names)). The state of the "
                 + "partitions is unknown; kv status --probe tests each node")
-        let reasons: [Reason] = [absence, partial] + Self.selfReportedReasons(state.health)
+        let reasons: [Reason] = [noControllerReason, partialViewReason] + Self.selfReportedReasons(state.health)
         state.health.verdict = .degraded
         state.health.reasons = reasons.map(\.message)
         state.health.reasonCodes = reasons.map(\.code)

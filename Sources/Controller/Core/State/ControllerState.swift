@@ -21,7 +21,7 @@ struct ControllerState: Hashable, Sendable, Codable {
     /// Removed nodes that memberships still list. They are kept so that their names can be shown.
     var former: [FormerNode] = []
     /// The re-replication, drain and rebalancing tasks in progress.
-    var work: [Work] = []
+    var work: [MoveTask] = []
     /// The unused invitations, including those that have expired or were withdrawn.
     var invitations: [Invitation]?
     /// The access tokens and their revocations; `nil` in a cluster without security.
@@ -62,7 +62,7 @@ extension ControllerState {
         settings = try container.decodeIfPresent(SharedSettings.self, forKey: .settings)
         nodes = try container.decode([NodeRecord].self, forKey: .nodes)
         former = try container.decode([FormerNode].self, forKey: .former)
-        work = try container.decodeIfPresent([Work].self, forKey: .work) ?? []
+        work = try container.decodeIfPresent([MoveTask].self, forKey: .work) ?? []
         invitations = try container.decodeIfPresent([Invitation].self, forKey: .invitations)
         tokens = try container.decodeIfPresent(TokenLedger.self, forKey: .tokens)
         acknowledged = try container.decodeIfPresent([NodeID].self, forKey: .acknowledged) ?? []
@@ -111,7 +111,7 @@ struct NodeRecord: Hashable, Sendable, Codable {
     /// The node's share of replicas relative to other nodes; `nil` for the default.
     var weight: Int?
 
-    static let maximumRetired = 64
+    static let maximumRetiredIncarnations = 64
 
     /// The change of incarnation, if the node's data directory was restored from a copy and a recovery gave it a new
     /// incarnation.
@@ -167,6 +167,7 @@ struct NodeRecord: Hashable, Sendable, Codable {
     }
 }
 
+/// The ID and name of a node that is no longer a member, but that some partition's membership still lists.
 struct FormerNode: Hashable, Sendable, Codable {
     var id: NodeID
     var name: String

@@ -21,12 +21,12 @@ struct ControllerStore: StatePersistence {
 
     private static let headName = StoreOwnership.controllerStateName
     /// The size of each part of the map, in bytes. A metadata value holds at most 1 MiB.
-    private static let partLength = 512 << 10
+    private static let partBytes = 512 << 10
 
     private let backend: any StorageBackend
     private let encoder: JSONEncoder
     private let decoder = JSONDecoder()
-    private var pointer: MapPointer?
+    private var mapPointer: MapPointer?
 
     init(backend: any StorageBackend) {
         self.backend = backend
@@ -49,9 +49,9 @@ struct ControllerStore: StatePersistence {
                     + "formats up to \(newest). Use the release that wrote it.")
         }
         loaded.state = head.state
-        pointer = head.map
-        if let pointer { loaded.map = try loadMap(pointer) }
-        for segment in 0..<EventLog.segments {
+        mapPointer = head.map
+        if let mapPointer { loaded.map = try loadMap(mapPointer) }
+        for segment in 0..<EventLog.segmentCount {
             guard let bytes = try backend.metadata(.node, "events_\(segment)") else { continue }
             let events: [ClusterEvent] = try decode(bytes, "event log")
             loaded.events += events
@@ -59,11 +59,11 @@ struct ControllerStore: StatePersistence {
         return loaded
     }
 
-    private func loadMap(_ pointer: MapPointer) throws(StorageError) -> ClusterMap {
+    private func loadMap(_ mapPointer: MapPointer) throws(StorageError) -> ClusterMap {
         var bytes: [UInt8] = []
         var checksum = CRC32C()
-        for part in 0..<pointer.parts {
-            guard let piece = try backend.metadata(.node, ControllerStore.partName(pointer.slot, part)) else {
+        for part in 0..<mapPointer.parts {
+            guard let piece = try backend.metadata(.node, ControllerStore.partName(mapPointer.slot, part)) else {
                 throw StorageError(
                     .damaged,
                     "Part \(part) of the stored cluster map is missing. Restore the controller's data directory.")
@@ -71,7 +71,7 @@ struct ControllerStore: StatePersistence {
             bytes += piece
         }
         checksum.update(bytes)
-        guard checksum.value == pointer.checksum else {
+        guard checksum.value == mapPointer.checksum else {
             throw StorageError(
                 .damaged,
                 "The stored cluster map is corrupt (checksum mismatch). Restore the controller's data "
@@ -83,15 +83,15 @@ struct ControllerStore: StatePersistence {
     /// Stores the state, and the map if one is given. Durable on return.
     mutating func save(_ state: ControllerState, map: ClusterMap?) throws(StorageError) {
         var batch: [StorageOperation] = []
-        var next = pointer
+        var next = mapPointer
         if let map {
             let bytes = try encode(map)
-            let slot = pointer?.slot == 0 ? 1 : 0
+            let slot = mapPointer?.slot == 0 ? 1 : 0
             var checksum = CRC32C()
             checksum.update(bytes)
             var part = 0
-            for start in stride(from: 0, to: bytes.count, by: ControllerStore.partLength) {
-                let piece = Array(bytes[start..<min(bytes.count, start + ControllerStore.partLength)])
+            for start in stride(from: 0, to: bytes.count, by: ControllerStore.partBytes) {
+                let piece = Array(bytes[start..<min(bytes.count, start + ControllerStore.partBytes)])
                 batch.append(.metadata(.node, ControllerStore.partName(slot, part), piece))
                 part += 1
             }
@@ -99,20 +99,20 @@ struct ControllerStore: StatePersistence {
         }
         batch.append(.metadata(.node, ControllerStore.headName, try encode(Head(state: state, map: next))))
         try backend.apply(batch)
-        pointer = next
+        mapPointer = next
     }
 
     /// Stores the segments of the event log that changed.
     func save(_ log: EventLog) throws(StorageError) {
         var batch: [StorageOperation] = []
-        for segment in log.dirty.sorted() {
+        for segment in log.dirtySegments.sorted() {
             batch.append(.metadata(.node, "events_\(segment)", try encode(log.events(inSegment: segment))))
         }
         if !batch.isEmpty { try backend.apply(batch) }
     }
 
     static func metadataNames(in backend: any StorageBackend) throws(StorageError) -> [String] {
-        var names = [headName] + (0..<EventLog.segments).map { "events_\($0)" }
+        var names = [headName] + (0..<EventLog.segmentCount).map { "events_\($0)" }
         for slot in 0...1 {
             var part = 0
             while try backend.metadata(.node, partName(slot, part)) != nil {
@@ -133,11 +133,11 @@ struct ControllerStore: StatePersistence {
         }
     }
 
-    private func decode<Value: Decodable>(_ bytes: [UInt8], _ what: String) throws(StorageError) -> Value {
+    private func decode<Value: Decodable>(_ bytes: [UInt8], _ subject: String) throws(StorageError) -> Value {
         do {
             return try decoder.decode(Value.self, from: Data(bytes))
         } catch {
-            throw StorageError(.damaged, "The controller's stored \(what) is corrupt. Restore its data directory.")
+            throw StorageError(.damaged, "The controller's stored \(subject) is corrupt. Restore its data directory.")
         }
     }
 }

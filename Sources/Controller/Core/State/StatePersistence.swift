@@ -12,12 +12,12 @@ protocol StatePersistence {
     mutating func replace(_ state: ControllerState, map: ClusterMap) throws(StorageError)
     /// Non-nil once this controller has lost its leadership, so that another controller may have taken over. The error
     /// describes the outcome of the last write.
-    var revocation: ControllerError? { get }
+    var revocationError: ControllerError? { get }
 }
 
 extension StatePersistence {
     mutating func replace(_ state: ControllerState, map: ClusterMap) throws(StorageError) { try save(state, map: map) }
-    var revocation: ControllerError? { nil }
+    var revocationError: ControllerError? { nil }
 }
 
 /// The result of `StatePersistence.load`. Empty before the first start.

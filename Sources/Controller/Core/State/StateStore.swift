@@ -2,22 +2,23 @@ import KVDocuments
 import KVProtocols
 import Logging
 
-/// Owns the controller's durable state and the cluster map. They change only by `commit`, `commitLater` and `replace`.
+/// Owns the controller's durable state and the cluster map. They change only by `commit`, `updateAndSaveLater` and
+/// `replace`.
 final class StateStore {
     private(set) var state: ControllerState
     /// The newest published map; `nil` before the first one.
     private(set) var clusterMap: ClusterMap?
     /// Why the last save failed; `nil` after a successful commit.
-    private(set) var failure: String?
+    private(set) var saveFailure: String?
     let events: EventRecorder
-    let published = PublishedMap()
+    let publishedMap = PublishedMap()
 
     private var persistence: any StatePersistence
     let clock: ControllerClock
     private var veto: () -> ControllerError? = { nil }
     private var isDirty = false
-    private var lastSaved: Int
-    private var lastEventsSaved: Int
+    private var stateSavedAt: Int
+    private var eventsSavedAt: Int
 
     /// Loads the stored state, or saves `initial` if there is none.
     init(_ persistence: any StatePersistence, initial: ControllerState, logger: Logger, clock: ControllerClock)
@@ -33,10 +34,10 @@ final class StateStore {
         self.persistence = persistence
         self.clock = clock
         clusterMap = loaded.map
-        published.value = loaded.map
+        publishedMap.value = loaded.map
         events = EventRecorder(stored: loaded.events, logger: logger, clock: clock)
-        lastSaved = now
-        lastEventsSaved = now
+        stateSavedAt = now
+        eventsSavedAt = now
     }
 
     /// Makes commits fail whenever `veto` returns an error, so that an outdated state never produces a map.
@@ -52,28 +53,28 @@ final class StateStore {
     /// - Throws: `ControllerError`. Nothing has changed, unless the code is `.outcomeUnknown`.
     func commit(_ change: (inout ControllerState, inout ClusterMap?) -> Void) throws(ControllerError) {
         if let error = veto() { throw error }
-        guard !isRetired else { throw SystemChanges.retired }
+        guard !isRetired else { throw SystemChanges.retiredError }
         var (nextState, nextMap) = (state, clusterMap)
         change(&nextState, &nextMap)
         let isNewMap = nextMap != clusterMap
         if isNewMap { nextMap?.epoch = (clusterMap?.epoch ?? 0) + 1 }
-        try publish(nextState, newMap: isNewMap ? nextMap : nil)
+        try saveAndPublish(nextState, newMap: isNewMap ? nextMap : nil)
     }
 
     /// Applies a change in memory immediately, and saves it within seconds. A crash may lose the change.
-    func commitLater(_ change: (inout ControllerState) -> Void) {
+    func updateAndSaveLater(_ change: (inout ControllerState) -> Void) {
         change(&state)
         isDirty = true
     }
 
     /// Installs the result of a recovery, even while commits are rejected. The map keeps its epoch.
     func replace(_ state: ControllerState, map: ClusterMap) throws(ControllerError) {
-        try publish(state, newMap: map, isRecovery: true)
+        try saveAndPublish(state, newMap: map, isRecovery: true)
     }
 
     func saveIfDue(now: Int) {
-        if now - lastEventsSaved >= 1000 { saveEvents(now: now) }
-        if isDirty, now - lastSaved >= 3000 { saveState(now: now) }
+        if now - eventsSavedAt >= 1000 { saveEvents(now: now) }
+        if isDirty, now - stateSavedAt >= 3000 { saveState(now: now) }
     }
 
     func flush() {
@@ -82,7 +83,8 @@ final class StateStore {
         if isDirty { saveState(now: now) }
     }
 
-    private func publish(_ next: ControllerState, newMap: ClusterMap?, isRecovery: Bool = false) throws(ControllerError)
+    private func saveAndPublish(_ next: ControllerState, newMap: ClusterMap?, isRecovery: Bool = false)
+        throws(ControllerError)
     {
         var next = next
         next.format = ControllerState.format(level: (newMap ?? clusterMap)?.level ?? ClusterLevel.oldest)
@@ -93,20 +95,20 @@ final class StateStore {
                 try persistence.save(next, map: newMap)
             }
         } catch {
-            noteFailure(error)
-            throw persistence.revocation
+            recordSaveFailure(error)
+            throw persistence.revocationError
                 ?? ControllerError(.unavailable, "The controller cannot save its state: \(error)")
         }
-        if failure != nil {
+        if saveFailure != nil {
             events.log(.alarmCleared, .info, "The controller can save its state again", code: .controllerStorageFailed)
         }
         (state, clusterMap) = (next, newMap ?? clusterMap)
-        published.value = clusterMap
-        (failure, isDirty, lastSaved) = (nil, false, clock.monotonic())
+        publishedMap.value = clusterMap
+        (saveFailure, isDirty, stateSavedAt) = (nil, false, clock.monotonic())
     }
 
     private func saveState(now: Int) {
-        lastSaved = now
+        stateSavedAt = now
         do {
             try commit { _, _ in }
         } catch {
@@ -115,23 +117,23 @@ final class StateStore {
     }
 
     private func saveEvents(now: Int) {
-        lastEventsSaved = now
-        guard !events.eventLog.dirty.isEmpty else { return }
+        eventsSavedAt = now
+        guard !events.eventLog.dirtySegments.isEmpty else { return }
         do {
             try persistence.save(events.eventLog)
             events.markStored()
         } catch {
-            noteFailure(error)
+            recordSaveFailure(error)
         }
     }
 
-    private func noteFailure(_ error: StorageError) {
-        guard persistence.revocation == nil else { return }
-        if failure == nil {
+    private func recordSaveFailure(_ error: StorageError) {
+        guard persistence.revocationError == nil else { return }
+        if saveFailure == nil {
             events.log(
                 .alarmRaised, .error, "The controller cannot save its state, so re-replication is paused: \(error)",
                 code: .controllerStorageFailed)
         }
-        failure = error.description
+        saveFailure = error.description
     }
 }

@@ -10,30 +10,30 @@ import KVService
 /// Calls that carry several operations.
 extension LocalConnection {
     /// A validated operation of a batch or a transaction.
-    private struct Item: BatchPart {
+    private struct ValidatedOperation: BatchPart {
         let key: String
         private let parsedKey: Key
         private let action: BatchOperation.Action
         private let keepsTTL: Bool
-        private var seconds: Double?
+        private var ttlSeconds: Double?
 
         init(_ operation: BatchOperation) throws(StoreError) {
             key = operation.key
-            parsedKey = try Arguments.key(operation.key)
+            parsedKey = try Arguments.validatedKey(operation.key)
             action = operation.action
             keepsTTL = operation.keepsTTL
             switch action {
             case .put(let value, let ttl):
-                _ = try Arguments.value(value)
-                seconds = try ttl.map(Arguments.seconds)
-            case .increment(_, let ttl): seconds = try ttl.map(Arguments.seconds)
+                _ = try Arguments.validatedValue(value)
+                ttlSeconds = try ttl.map(Arguments.ttlSeconds)
+            case .increment(_, let ttl): ttlSeconds = try ttl.map(Arguments.ttlSeconds)
             case .get, .delete: break
             }
         }
 
         var isWrite: Bool { action != .get }
 
-        var length: Int {
+        var byteCount: Int {
             if case .put(let value, _) = action { parsedKey.bytes.count + value.count } else { parsedKey.bytes.count }
         }
 
@@ -44,26 +44,29 @@ extension LocalConnection {
             case .delete: .delete(parsedKey, .none)
             case .put(let value, _):
                 .put(
-                    parsedKey, value: value, expiresAt: keepsTTL ? Operation.keptExpiry : TimeToLive.expiry(seconds),
+                    parsedKey, value: value, expiresAt: keepsTTL ? Operation.keptExpiry : TimeToLive.expiry(ttlSeconds),
                     .none)
-            case .increment(let amount, _): .increment(parsedKey, by: amount, expiresAt: TimeToLive.expiry(seconds))
+            case .increment(let amount, _): .increment(parsedKey, by: amount, expiresAt: TimeToLive.expiry(ttlSeconds))
             }
         }
     }
 
     func batch(_ operations: [BatchOperation]) async throws(StoreError) -> [BatchResult] {
-        await BatchRunner(timeout: timeout, send: send).run(try operations.map(Item.init))
+        await BatchRunner(timeout: timeout, send: send).run(try operations.map(ValidatedOperation.init))
     }
 
-    private func send(_ items: [Item], _ attempts: inout Attempts) async throws(StoreError) -> [BatchResult] {
+    private func send(_ items: [ValidatedOperation], _ attempts: inout RetryBudget) async throws(StoreError)
+        -> [BatchResult]
+    {
         let isWrite = items.contains { $0.isWrite }
         return try await retrying(isWrite: isWrite, &attempts) { attempt throws(StoreError) in
             let operations = items.map(\.operation)
-            let results: [BatchRun.Result] = try await attempt.listener.call(isWrite: isWrite, within: attempt.limit) {
+            let results: [BatchRun.Result] = try await attempt.listener.call(isWrite: isWrite, within: attempt.timeout)
+            {
                 completion throws(ServiceError) in
                 try attempt.service.startBatch(
-                    operations, isOrdered: true, timeout: attempt.nodeTimeoutMilliseconds, as: Self.grant,
-                    lease: MemoryLease(attempt.service.responses)
+                    operations, isOrdered: true, timeout: attempt.nodeTimeoutMilliseconds, as: Self.hostGrant,
+                    lease: MemoryLease(attempt.service.responseBudget)
                 ) { started in
                     switch started {
                     case .success(let run): run.takeResults { results, _ in completion(.success(results)) }
@@ -73,7 +76,7 @@ extension LocalConnection {
             }
             return results.sorted { $0.index < $1.index }.map { index, result in
                 result.map { BatchResult($0.outcome, of: operations[index]) }
-                    ?? BatchResult(error: StoreError(StatusMapping.responseFull, isWrite: false))
+                    ?? BatchResult(error: StoreError(StatusMapping.responseFullProblem, isWrite: false))
             }
         }
     }
@@ -82,16 +85,16 @@ extension LocalConnection {
         if comparisons: [Comparison], then: [BatchOperation], else otherwise: [BatchOperation]
     ) async throws(StoreError) -> TransactionResult {
         let tests = try comparisons.map(Transaction.Test.init)
-        let (then, otherwise) = (try then.map(Item.init), try otherwise.map(Item.init))
+        let (then, otherwise) = (try then.map(ValidatedOperation.init), try otherwise.map(ValidatedOperation.init))
         let isWrite = (then + otherwise).contains { $0.isWrite }
         return try await retrying(isWrite: isWrite) { attempt throws(StoreError) in
             let transaction = Transaction(
                 tests: tests, then: then.map(\.operation), otherwise: otherwise.map(\.operation))
-            let outcome: Outcome = try await attempt.listener.call(isWrite: isWrite, within: attempt.limit) {
+            let outcome: Outcome = try await attempt.listener.call(isWrite: isWrite, within: attempt.timeout) {
                 completion throws(ServiceError) in
                 try attempt.service.transact(
-                    transaction, timeout: attempt.nodeTimeoutMilliseconds, as: Self.grant,
-                    lease: MemoryLease(attempt.service.responses), expansion: 1
+                    transaction, timeout: attempt.nodeTimeoutMilliseconds, as: Self.hostGrant,
+                    lease: MemoryLease(attempt.service.responseBudget), expansion: 1
                 ) { completion(.success($0)) }
             }
             do throws(Problem) {
@@ -107,7 +110,7 @@ extension LocalConnection {
 
 extension Transaction.Test {
     fileprivate init(_ comparison: Comparison) throws(StoreError) {
-        let key = try Arguments.key(comparison.key)
+        let key = try Arguments.validatedKey(comparison.key)
         switch comparison.expectation {
         case .exists: self.init(key, .present)
         case .absent: self.init(key, .absent)

@@ -5,25 +5,26 @@ import KVHTTP
 import KVService
 
 extension LocalConnection {
-    func session(
+    func sendSessionSteps(
         _ steps: [SessionStep], ttl: Duration, within limit: Duration
     ) async throws(StoreError) -> [SessionStep.Result] {
-        let seconds = try Arguments.seconds(ttl)
+        let seconds = try Arguments.ttlSeconds(ttl)
         let operations = try steps.map(SessionOperation.init)
         let results = try await frontEnd.requireListener(isWrite: true).perform(isWrite: true, within: limit) {
             service throws(ServiceError) in
             try await service.run(
-                session: operations, ttl: seconds, timeout: Attempts.serverMilliseconds(within: limit), as: Self.grant,
-                lease: MemoryLease(service.responses))
+                session: operations, ttl: seconds, timeout: RetryBudget.serverTimeoutMilliseconds(within: limit),
+                as: Self.hostGrant,
+                lease: MemoryLease(service.responseBudget))
         }
         return zip(results, operations).map { result, operation in
             switch result {
-            case .held(let receipt): return .held(receipt: receipt.description)
+            case .stored(let receipt): return .held(receipt: receipt.description)
             case .outdated(let receipt): return .outdated(receipt: receipt.description)
             case .deleted: return .deleted
             case .failed(let failure):
                 let error = StoreError(StatusMapping.problem(of: failure, to: operation), isWrite: true)
-                if error.code == StatusMapping.absent.code { return .gone }
+                if error.code == StatusMapping.keyNotFoundProblem.code { return .gone }
                 return error.kind == .conflict ? .replaced : .failed(error)
             }
         }
@@ -33,7 +34,9 @@ extension LocalConnection {
 extension SessionOperation {
     fileprivate init(_ step: SessionStep) throws(StoreError) {
         func receipt(_ text: String) throws(StoreError) -> SessionReceipt {
-            guard let receipt = SessionReceipt(text) else { throw StoreError(StatusMapping.unexpected, isWrite: false) }
+            guard let receipt = SessionReceipt(text) else {
+                throw StoreError(StatusMapping.unexpectedResultProblem, isWrite: false)
+            }
             return receipt
         }
         switch step.action {

@@ -13,13 +13,13 @@ struct LocalConnection: StoreConnection {
     /// One attempt of a call.
     struct Attempt: Sendable {
         let listener: LocalListener
-        let limit: Duration
+        let timeout: Duration
 
         var service: KeyService { listener.service }
-        var nodeTimeoutMilliseconds: Int { Attempts.serverMilliseconds(within: limit) }
+        var nodeTimeoutMilliseconds: Int { RetryBudget.serverTimeoutMilliseconds(within: timeout) }
     }
 
-    private struct Receiver: ResultReceiver {
+    private struct CompletionReceiver: ResultReceiver {
         let completion: @Sendable (Result<Outcome, ServiceError>) -> Void
 
         /// Completes the call. The lease on the response's memory is dropped, because the host application owns the
@@ -29,12 +29,12 @@ struct LocalConnection: StoreConnection {
 
     /// The grant for in-process calls. It has admin permission, because the host application can read the node's files
     /// and keys anyway.
-    static let grant = Grant(name: "host", rights: .admin)
+    static let hostGrant = Grant(name: "host", rights: .admin)
 
     let frontEnd: LocalFrontEnd
     let timeout: Duration
 
-    var holders: HolderCounter? { frontEnd.holders }
+    var holderCounter: LockAndSessionCounter? { frontEnd.holders }
 
     func with(timeout: Duration) -> LocalConnection { LocalConnection(frontEnd: frontEnd, timeout: timeout) }
 
@@ -42,18 +42,19 @@ struct LocalConnection: StoreConnection {
     func retrying<Value>(
         isWrite: Bool, _ body: (Attempt) async throws(StoreError) -> Value
     ) async throws(StoreError) -> Value {
-        var attempts = Attempts(within: timeout)
+        var attempts = RetryBudget(within: timeout)
         return try await retrying(isWrite: isWrite, &attempts, body)
     }
 
     func retrying<Value>(
-        isWrite: Bool, _ attempts: inout Attempts, _ body: (Attempt) async throws(StoreError) -> Value
+        isWrite: Bool, _ attempts: inout RetryBudget, _ body: (Attempt) async throws(StoreError) -> Value
     ) async throws(StoreError) -> Value {
         try await attempts.run(isWrite: isWrite) { attempts throws(StoreError) in
             let listener = try frontEnd.requireListener(isWrite: isWrite)
             return try await body(
                 Attempt(
-                    listener: listener, limit: attempts.attemptTimeout(isWrite: isWrite, reservesFailoverTime: false)))
+                    listener: listener, timeout: attempts.attemptTimeout(isWrite: isWrite, reservesFailoverTime: false))
+            )
         }
     }
 
@@ -63,11 +64,11 @@ struct LocalConnection: StoreConnection {
     private func execute(isWrite: Bool, _ operation: () -> Operation) async throws(StoreError) -> BatchResult {
         try await retrying(isWrite: isWrite) { attempt throws(StoreError) in
             let operation = operation()
-            let outcome: Outcome = try await attempt.listener.call(isWrite: isWrite, within: attempt.limit) {
+            let outcome: Outcome = try await attempt.listener.call(isWrite: isWrite, within: attempt.timeout) {
                 completion throws(ServiceError) in
                 try attempt.service.submit(
-                    operation, timeout: attempt.nodeTimeoutMilliseconds, as: Self.grant,
-                    to: Receiver(completion: completion))
+                    operation, timeout: attempt.nodeTimeoutMilliseconds, as: Self.hostGrant,
+                    to: CompletionReceiver(completion: completion))
             }
             let result = BatchResult(outcome, of: operation, isSingleCall: true)
             if let error = result.error { throw error }
@@ -75,60 +76,62 @@ struct LocalConnection: StoreConnection {
         }
     }
 
-    private func required<Value>(_ value: Value?) throws(StoreError) -> Value {
-        guard let value else { throw StoreError(StatusMapping.unexpected, isWrite: true) }
+    private func unwrapResultField<Value>(_ value: Value?) throws(StoreError) -> Value {
+        guard let value else { throw StoreError(StatusMapping.unexpectedResultProblem, isWrite: true) }
         return value
     }
 
     func get(_ key: String) async throws(StoreError) -> Entry? {
-        let key = try Arguments.key(key)
+        let key = try Arguments.validatedKey(key)
         return try await execute(isWrite: false) { .get(key) }.entry
     }
 
     func put(
         _ key: String, _ value: [UInt8], _ lifetime: Lifetime, _ condition: StoreClient.Condition
     ) async throws(StoreError) -> Version {
-        let (key, value) = (try Arguments.key(key), try Arguments.value(value))
+        let (key, value) = (try Arguments.validatedKey(key), try Arguments.validatedValue(value))
         var (seconds, expiresAt): (Double?, UInt64?) = (nil, nil)
         switch lifetime {
         case .unlimited: break
-        case .kept: return try await putKeepingExpiry(.put(key, value: value, expiresAt: 0, Condition(condition)))
-        case .ttl(let ttl): seconds = try Arguments.seconds(ttl)
+        case .keepExisting:
+            return try await putKeepingExpiry(.put(key, value: value, expiresAt: 0, Condition(condition)))
+        case .ttl(let ttl): seconds = try Arguments.ttlSeconds(ttl)
         case .until(let time): expiresAt = time
         }
         let result = try await execute(isWrite: true) {
             .put(key, value: value, expiresAt: expiresAt ?? TimeToLive.expiry(seconds), Condition(condition))
         }
-        return try required(result.version)
+        return try unwrapResultField(result.version)
     }
 
     /// Runs a put that keeps the key's expiry. It uses the same method as the HTTP API, because that works at every
     /// cluster level, whereas `Operation.keptExpiry` does not.
     private func putKeepingExpiry(_ operation: Operation) async throws(StoreError) -> Version {
         try await retrying(isWrite: true) { attempt throws(StoreError) in
-            let (executed, _) = try await attempt.listener.perform(isWrite: true, within: attempt.limit) {
+            let (executed, _) = try await attempt.listener.perform(isWrite: true, within: attempt.timeout) {
                 service throws(ServiceError) in
                 try await service.execute(
                     operation, keepsExpiry: true, allowsAnyExpiry: false, isTraced: false,
-                    timeout: attempt.nodeTimeoutMilliseconds, as: Self.grant, lease: MemoryLease(service.responses))
+                    timeout: attempt.nodeTimeoutMilliseconds, as: Self.hostGrant,
+                    lease: MemoryLease(service.responseBudget))
             }
             let result = BatchResult(executed.outcome, of: operation, isSingleCall: true)
             if let error = result.error { throw error }
-            return try required(result.version)
+            return try unwrapResultField(result.version)
         }
     }
 
     func delete(_ key: String, _ condition: StoreClient.Condition) async throws(StoreError) {
-        let key = try Arguments.key(key)
+        let key = try Arguments.validatedKey(key)
         _ = try await execute(isWrite: true) { .delete(key, Condition(condition)) }
     }
 
     func increment(_ key: String, by amount: Int64, ttl: Duration?) async throws(StoreError) -> Int64 {
-        let (seconds, key) = (try ttl.map(Arguments.seconds), try Arguments.key(key))
+        let (seconds, key) = (try ttl.map(Arguments.ttlSeconds), try Arguments.validatedKey(key))
         let result = try await execute(isWrite: true) {
             .increment(key, by: amount, expiresAt: TimeToLive.expiry(seconds))
         }
-        return try required(result.number)
+        return try unwrapResultField(result.number)
     }
 
     func ttl(_ key: String) async throws(StoreError) -> Expiry? {
@@ -138,15 +141,15 @@ struct LocalConnection: StoreConnection {
     func setTTL(
         _ key: String, _ ttl: Duration?, _ condition: StoreClient.Condition
     ) async throws(StoreError) -> Expiry? {
-        let (key, seconds) = (try Arguments.key(key), try ttl.map(Arguments.seconds))
+        let (key, seconds) = (try Arguments.validatedKey(key), try ttl.map(Arguments.ttlSeconds))
         return try await retrying(isWrite: true) { attempt throws(StoreError) in
             let expiresAt = TimeToLive.expiry(seconds)
-            let executed = try await attempt.listener.perform(isWrite: true, within: attempt.limit) {
+            let executed = try await attempt.listener.perform(isWrite: true, within: attempt.timeout) {
                 service throws(ServiceError) in
                 try await service.setExpiry(
                     of: key, to: expiresAt, Condition(condition), timeout: attempt.nodeTimeoutMilliseconds,
-                    as: Self.grant,
-                    lease: MemoryLease(service.responses))
+                    as: Self.hostGrant,
+                    lease: MemoryLease(service.responseBudget))
             }
             let result = BatchResult(
                 executed.outcome, of: .put(key, value: [], expiresAt: expiresAt, .none), isSingleCall: true)

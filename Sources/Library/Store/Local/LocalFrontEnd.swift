@@ -12,7 +12,7 @@ import Synchronization
 final class LocalFrontEnd: NodeHost {
     private struct State {
         var listener: LocalListener?
-        var delay: NodeCondition?
+        var startupObstacle: NodeCondition?
     }
 
     /// A hint that is appended to the node's `no_map` reason. That reason alone does not help an application developer,
@@ -22,26 +22,27 @@ final class LocalFrontEnd: NodeHost {
 
     let hasNoPredecessor: Bool
     let departure = DepartureRequest()
-    let holders = HolderCounter()
-    private let node: String
+    /// Counts the running calls of `withLock` and `withSession`, for which a stopping node waits.
+    let holders = LockAndSessionCounter()
+    private let nodeName: String
     private let state = Mutex(State())
     private let isStopping = Atomic(false)
 
-    init(node: String, hasNoPredecessor: Bool) {
-        self.node = node
+    init(nodeName: String, hasNoPredecessor: Bool) {
+        self.nodeName = nodeName
         self.hasNoPredecessor = hasNoPredecessor
     }
 
     /// The listener of the node's current run; `nil` unless the node is serving.
     var listener: LocalListener? { state.locked { $0.listener } }
 
-    func listener(for service: KeyService, checks: HostChecks) -> any Service {
+    func makeListener(for service: KeyService, checks: HostChecks) -> any Service {
         LocalListener(service, checks: checks) { listener in
             self.state.locked { $0 = State(listener: listener) }
         }
     }
 
-    func startIsDelayed(by condition: NodeCondition) { state.locked { $0.delay = condition } }
+    func reportStartDelayed(by condition: NodeCondition) { state.locked { $0.startupObstacle = condition } }
 
     /// Clears the state of the last run.
     func reset() {
@@ -56,16 +57,16 @@ final class LocalFrontEnd: NodeHost {
     /// - Throws: a retryable error, unless the node is serving.
     func requireListener(isWrite: Bool) throws(StoreError) -> LocalListener {
         if let listener { return listener }
-        let cause = state.locked { $0.delay }.map { ": \($0.message)" }
-        throw .notRunning(node, cause ?? "; call its run(), or add it to a ServiceGroup", isWrite: isWrite)
+        let cause = state.locked { $0.startupObstacle }.map { ": \($0.message)" }
+        throw .notRunning(nodeName, cause ?? "; call its run(), or add it to a ServiceGroup", isWrite: isWrite)
     }
 
     func health() async -> StoreNode.Health {
         typealias Problem = StoreNode.Health.Problem
-        let (listener, delay) = state.locked { ($0.listener, $0.delay) }
+        let (listener, startupObstacle) = state.locked { ($0.listener, $0.startupObstacle) }
         let stopped = Problem(code: "not_running", description: "the node is starting, or has stopped")
         guard let listener else {
-            let cause = delay.map { [Problem(code: $0.code.rawValue, description: $0.message)] } ?? []
+            let cause = startupObstacle.map { [Problem(code: $0.code.rawValue, description: $0.message)] } ?? []
             return StoreNode.Health(isReady: false, problems: cause + [stopped])
         }
         let status: NodeStatus
@@ -78,11 +79,13 @@ final class LocalFrontEnd: NodeHost {
             let blocked = Problem(code: NodeCondition.Code.eventLoopBlocked.rawValue, description: "\(error)")
             return StoreNode.Health(isReady: false, problems: [self.listener === listener ? blocked : stopped])
         }
-        let mayBeNew: Bool = !status.reasonCodes.contains("node_rejected")
+        let mayBeNewCluster: Bool = !status.reasonCodes.contains("node_rejected")
         var problems = zip(status.reasonCodes, status.reasons).map { code, reason in
-            Problem(code: code, description: code == "no_map" && mayBeNew ? "\(reason); \(Self.bootstrapHint)" : reason)
+            Problem(
+                code: code,
+                description: code == "no_map" && mayBeNewCluster ? "\(reason); \(Self.bootstrapHint)" : reason)
         }
-        if let corruptionReason = listener.checks.corruption() {
+        if let corruptionReason = listener.checks.corruptionReason() {
             let code = NodeCondition.Code.backendCorrupt.rawValue
             problems.insert(Problem(code: code, description: "the backend is corrupt: \(corruptionReason)"), at: 0)
         }

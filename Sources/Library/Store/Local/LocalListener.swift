@@ -11,9 +11,9 @@ import Synchronization
 final class LocalListener: Service {
     /// How often deadlines are checked, and so how far a call can overrun its deadline. One timer for all calls is
     /// cheaper than a timer per call.
-    private static let sweepInterval = Duration.milliseconds(100)
+    private static let deadlineCheckInterval = Duration.milliseconds(100)
 
-    private struct Work {
+    private struct ActiveCall {
         /// When the call times out; `nil` for a watch, which is interrupted only when the listener closes.
         let deadline: ContinuousClock.Instant?
         let interrupt: @Sendable () -> Void
@@ -22,77 +22,79 @@ final class LocalListener: Service {
     private struct State {
         var isOpen = false
         var lastID: UInt64 = 0
-        var work: [UInt64: Work] = [:]
+        var activeCalls: [UInt64: ActiveCall] = [:]
     }
 
     let service: KeyService
     let checks: HostChecks
-    private let publish: @Sendable (LocalListener?) -> Void
+    private let onOpenOrClose: @Sendable (LocalListener?) -> Void
     private let state = Mutex(State())
 
-    /// - Parameter publish: called with the listener when it opens, and with `nil` when it closes.
-    init(_ service: KeyService, checks: HostChecks, publish: @escaping @Sendable (LocalListener?) -> Void) {
+    /// - Parameter onOpenOrClose: called with the listener when it opens, and with `nil` when it closes.
+    init(_ service: KeyService, checks: HostChecks, onOpenOrClose: @escaping @Sendable (LocalListener?) -> Void) {
         self.service = service
         self.checks = checks
-        self.publish = publish
+        self.onOpenOrClose = onOpenOrClose
     }
 
     func run() async {
         state.locked { $0.isOpen = true }
-        publish(self)
+        onOpenOrClose(self)
         await cancelWhenGracefulShutdown {
-            while await Attempts.wait(Self.sweepInterval) { self.interrupt { $0.map { $0 <= .now } ?? false } }
+            while await RetryBudget.sleepUnlessCancelled(Self.deadlineCheckInterval) {
+                self.interruptCalls { $0.map { $0 <= .now } ?? false }
+            }
         }
-        publish(nil)
+        onOpenOrClose(nil)
         state.locked { $0.isOpen = false }
         // Wait for the calls in progress, in a task that cannot be cancelled, because the node's event loops must
         // outlive them. Stopping the node's core ends all of these calls.
         await Task {
-            while state.locked({ !$0.work.isEmpty }) {
-                interrupt { $0.map { $0 <= .now } ?? true }
-                _ = await Attempts.wait(.milliseconds(5))
+            while state.locked({ !$0.activeCalls.isEmpty }) {
+                interruptCalls { $0.map { $0 <= .now } ?? true }
+                _ = await RetryBudget.sleepUnlessCancelled(.milliseconds(5))
             }
         }.value
     }
 
-    private func interrupt(where isDue: (_ deadline: ContinuousClock.Instant?) -> Bool) {
-        for work in state.locked({ $0.work.values.filter { isDue($0.deadline) } }) { work.interrupt() }
+    private func interruptCalls(where shouldInterrupt: (_ deadline: ContinuousClock.Instant?) -> Bool) {
+        for call in state.locked({ $0.activeCalls.values.filter { shouldInterrupt($0.deadline) } }) { call.interrupt() }
     }
 
-    /// Registers a call or a watch, and returns the ID that the caller must pass to `end`.
+    /// Registers a call or a watch, and returns the ID that the caller must pass to `endCall`.
     /// - Parameter interrupt: called after the deadline, or, without a deadline, when the listener closes. It may be
     ///   called repeatedly.
-    func begin(
+    func beginCall(
         isWrite: Bool, deadline: ContinuousClock.Instant?, interrupt: @escaping @Sendable () -> Void
     ) throws(StoreError) -> UInt64 {
         let id: UInt64? = state.locked { state in
             guard state.isOpen else { return nil }
             state.lastID += 1
-            state.work[state.lastID] = Work(deadline: deadline, interrupt: interrupt)
+            state.activeCalls[state.lastID] = ActiveCall(deadline: deadline, interrupt: interrupt)
             return state.lastID
         }
         guard let id else { throw .notRunning(service.name, isWrite: isWrite) }
         return id
     }
 
-    func end(_ id: UInt64) { state.locked { $0.work[id] = nil } }
+    func endCall(_ id: UInt64) { state.locked { $0.activeCalls[id] = nil } }
 
-    /// Starts a call, and waits until it delivers a result, `limit` elapses or the task is cancelled, whichever comes
+    /// Starts a call, and waits until it delivers a result, `timeout` elapses or the task is cancelled, whichever comes
     /// first.
     /// - Parameter start: starts the call. Unless `start` throws, it must call `completion` exactly once, on any
     ///   thread.
     func call<Value: Sendable>(
-        isWrite: Bool, within limit: Duration,
+        isWrite: Bool, within timeout: Duration,
         _ start: (_ completion: @escaping @Sendable (Result<Value, ServiceError>) -> Void) throws(ServiceError) -> Void
     ) async throws(StoreError) -> Value {
         guard !Task.isCancelled else { throw .cancellation(isWrite: isWrite, isSent: false) }
         let outcome = FirstResult<Value, StoreError>()
-        let id = try begin(isWrite: isWrite, deadline: .now + limit) { [node = service.name] in
+        let id = try beginCall(isWrite: isWrite, deadline: .now + timeout) { [node = service.name] in
             let message = "no response from the node \(node): the call timed out"
             outcome.offer(.failure(StoreError(isWrite ? .outcomeUnknown : .unavailable, message)))
         }
         let completion: @Sendable (Result<Value, ServiceError>) -> Void = { result in
-            self.end(id)
+            self.endCall(id)
             outcome.offer(result.mapError { StoreError(rejection: $0, isWrite: isWrite) })
         }
         do { try start(completion) } catch { completion(.failure(error)) }
@@ -101,10 +103,10 @@ final class LocalListener: Service {
 
     /// Like `call`, for the service's asynchronous methods. `body` runs to completion even if the caller stops waiting.
     func perform<Value: Sendable>(
-        isWrite: Bool, within limit: Duration,
+        isWrite: Bool, within timeout: Duration,
         _ body: @escaping @Sendable (KeyService) async throws(ServiceError) -> Value
     ) async throws(StoreError) -> Value {
-        try await call(isWrite: isWrite, within: limit) { [service] completion in
+        try await call(isWrite: isWrite, within: timeout) { [service] completion in
             Task {
                 do throws(ServiceError) { completion(.success(try await body(service))) } catch {
                     completion(.failure(error))

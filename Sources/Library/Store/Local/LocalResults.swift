@@ -39,10 +39,10 @@ extension BatchResult {
                 (.written(_, let version, _, _, let number), .increment):
                 self.init(version: version, number: number)
             case (.written, .delete), (.nothingToDelete, _): self.init()
-            default: throw StatusMapping.unexpected
+            default: throw StatusMapping.unexpectedResultProblem
             }
         } catch {
-            guard error.code != StatusMapping.absent.code else {
+            guard error.code != StatusMapping.keyNotFoundProblem.code else {
                 self.init()
                 return
             }

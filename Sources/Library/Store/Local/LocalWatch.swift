@@ -9,20 +9,21 @@ import Synchronization
 
 extension LocalConnection {
     func watch(
-        _ target: WatchTarget, after position: String?, _ attempts: Attempts
+        _ target: WatchTarget, after position: String?, _ attempts: RetryBudget
     ) async throws(StoreError) -> any WatchSource {
-        _ = try target.heartbeat.map(Arguments.heartbeat)
+        _ = try target.heartbeat.map(Arguments.heartbeatSeconds)
         let after: WatchCursor?
-        do { after = try WatchPositions.cursor(position) } catch { throw StoreError(error, isWrite: false) }
+        do { after = try WatchPositionReporter.parseCursor(position) } catch { throw StoreError(error, isWrite: false) }
         let request =
             target.isKey
-            ? WatchRequest(key: try Arguments.key(target.text), values: target.values, after: after)
-            : WatchRequest(prefix: Array(target.text.utf8), values: target.values, after: after)
+            ? WatchRequest(
+                key: try Arguments.validatedKey(target.keyOrPrefix), values: target.includesValues, after: after)
+            : WatchRequest(prefix: Array(target.keyOrPrefix.utf8), values: target.includesValues, after: after)
         let listener = try frontEnd.requireListener(isWrite: false)
         let admitted = try await listener.perform(
             isWrite: false, within: attempts.attemptTimeout(isWrite: false, reservesFailoverTime: false)
         ) { service throws(ServiceError) in
-            try await service.watch(request, as: Self.grant) { true }
+            try await service.watch(request, as: Self.hostGrant) { true }
         }
         return try LocalWatch(admitted, target, on: listener)
     }
@@ -31,41 +32,43 @@ extension LocalConnection {
 /// Buffers a watch's items between the node and the reader. The buffer is small, because the node also queues items for
 /// a paused reader.
 private final class WatchQueue: Sendable {
-    typealias Report = (items: [WatchItem], bytes: Int)
+    typealias Batch = (items: [WatchItem], bytes: Int)
 
     private static let maximumBytes = 512 << 10
 
-    let reports: AsyncThrowingStream<Report, any Error>
-    private let continuation: AsyncThrowingStream<Report, any Error>.Continuation
-    private let bytes = Atomic(0)
+    let batches: AsyncThrowingStream<Batch, any Error>
+    private let continuation: AsyncThrowingStream<Batch, any Error>.Continuation
+    private let bufferedBytes = Atomic(0)
 
-    init() { (reports, continuation) = AsyncThrowingStream.makeStream() }
+    init() { (batches, continuation) = AsyncThrowingStream.makeStream() }
 
     /// Adds the items, and then waits until there is space for more.
     /// - Parameter dataBytes: the total size of the items' keys, values and positions.
     func add(_ items: [WatchItem], dataBytes: Int) async {
         let cost = dataBytes + 256 * items.count
-        bytes.add(cost, ordering: .relaxed)
+        bufferedBytes.add(cost, ordering: .relaxed)
         continuation.yield((items, cost))
-        while bytes.load(ordering: .relaxed) > Self.maximumBytes, await Attempts.wait(.milliseconds(10)) {}
+        while bufferedBytes.load(ordering: .relaxed) > Self.maximumBytes,
+            await RetryBudget.sleepUnlessCancelled(.milliseconds(10))
+        {}
     }
 
-    func release(_ report: Report) { bytes.subtract(report.bytes, ordering: .relaxed) }
+    func release(_ batch: Batch) { bufferedBytes.subtract(batch.bytes, ordering: .relaxed) }
     func finish(throwing error: (any Error)? = nil) { continuation.finish(throwing: error) }
 }
 
 /// Delivers a watch's items to a reader in this process. As over HTTP, a reader that falls too far behind gets a reset.
 private final class LocalWatch: WatchSource {
     private let queue = WatchQueue()
-    private var reports: AsyncThrowingStream<WatchQueue.Report, any Error>.Iterator
+    private var batches: AsyncThrowingStream<WatchQueue.Batch, any Error>.Iterator
     private var items: ArraySlice<WatchItem> = []
     private let stop: AsyncStream<Never>.Continuation
 
     init(_ admitted: AdmittedWatch, _ target: WatchTarget, on listener: LocalListener) throws(StoreError) {
         let (stopped, stop) = AsyncStream<Never>.makeStream()
-        reports = queue.reports.makeAsyncIterator()
+        batches = queue.batches.makeAsyncIterator()
         self.stop = stop
-        let id = try listener.begin(isWrite: false, deadline: nil) { stop.finish() }
+        let id = try listener.beginCall(isWrite: false, deadline: nil) { stop.finish() }
         Task { [queue] in
             await withTaskGroup(of: Void.self) { group in
                 group.addTask { for await _ in stopped {} }
@@ -73,7 +76,7 @@ private final class LocalWatch: WatchSource {
                 await group.next()
                 group.cancelAll()
             }
-            listener.end(id)
+            listener.endCall(id)
         }
     }
 
@@ -82,9 +85,9 @@ private final class LocalWatch: WatchSource {
     func next() async throws(StoreError) -> WatchItem? {
         do {
             while items.isEmpty {
-                guard let report = try await reports.next() else { return nil }
-                queue.release(report)
-                items = report.items[...]
+                guard let batch = try await batches.next() else { return nil }
+                queue.release(batch)
+                items = batch.items[...]
             }
         } catch {
             throw StoreError(.unavailable, "the watch was interrupted: \(error)")
@@ -93,14 +96,14 @@ private final class LocalWatch: WatchSource {
     }
 
     private static func deliver(_ admitted: AdmittedWatch, _ target: WatchTarget, to queue: WatchQueue) async {
-        var positions = WatchPositions(
-            admitted.makeIDs(for: LocalConnection.grant), heartbeat: target.heartbeat ?? .seconds(1))
+        var positions = WatchPositionReporter(
+            admitted.makeIDs(for: LocalConnection.hostGrant), heartbeatInterval: target.heartbeat ?? .seconds(1))
         var failure: (any Error)?
         do {
             try await admitted.run { watchReport in
-                var items = watchReport.changes.indices.map { item(watchReport, $0, values: target.values) }
+                var items = watchReport.changes.indices.map { item(watchReport, $0, values: target.includesValues) }
                 var bytes = watchReport.changes.reduce(0) { $0 + $1.key.bytes.count + ($1.record.value?.count ?? 0) }
-                if let mark = positions.mark(after: watchReport) {
+                if let mark = positions.positionEvent(after: watchReport) {
                     items.append(
                         mark.isReset
                             ? .reset(position: mark.id) : .heartbeat(position: mark.id, isBehind: mark.isBehind))
@@ -111,7 +114,7 @@ private final class LocalWatch: WatchSource {
         } catch {
             failure = error
         }
-        if let mark = positions.lastMark() {
+        if let mark = positions.finalPositionEvent() {
             await queue.add([.heartbeat(position: mark.id, isBehind: true)], dataBytes: 0)
         }
         queue.finish(throwing: failure)

@@ -18,11 +18,11 @@ final class ApplicationCalls {
     }
 
     /// How many milliseconds this node keeps relaying through a peer that can reach the leader.
-    private static let relayMilliseconds: UInt64 = 1_000
+    private static let relayLifetimeMilliseconds: UInt64 = 1_000
     private static let relayedTimeout: UInt64 = 30_000
     /// How long a call keeps waiting after this node learns of another leader, because the announcement of a leadership
     /// transfer can overtake the previous leader's last responses.
-    private static let lastResponseMilliseconds: UInt64 = 50
+    private static let supersededGraceMilliseconds: UInt64 = 50
 
     private let context: CoreContext
     private let cluster: ClusterState
@@ -30,8 +30,9 @@ final class ApplicationCalls {
     private let operations: OperationRunner
     private let applications: Applications
     private var calls: [UInt64: Call] = [:]
+    /// For each partition whose leader has no link to this node, the peer that forwards requests, and until when.
     private var relays: [PartitionID: (node: NodeID, until: UInt64)] = [:]
-    private var rotation = 0
+    private var roundRobinIndex = 0
 
     init(
         context: CoreContext, cluster: ClusterState, peers: Peers, operations: OperationRunner,
@@ -50,7 +51,7 @@ final class ApplicationCalls {
         _ partition: PartitionID, _ request: [UInt8], timeout: UInt64, completion: @escaping (ApplicationReply) -> Void,
         onLeaderLoss: @escaping () -> Void = {}
     ) {
-        guard cluster.map != nil else { return completion(.refused(.electing)) }
+        guard cluster.map != nil else { return completion(.rejected(.electing)) }
         guard cluster.level >= ClusterLevel.applications else { return completion(.unsupported) }
         if applications.leads(partition) {
             return applications.receive(request, in: partition, isLocal: true, reply: completion)
@@ -59,7 +60,7 @@ final class ApplicationCalls {
             context.now < $0.until && peers.connected.contains($0.node) ? $0.node : nil
         }
         let leader = relay == nil ? connectedLeader(of: partition) : nil
-        guard let node = relay ?? leader ?? nextMember(of: partition) else { return completion(.refused(.electing)) }
+        guard let node = relay ?? leader ?? nextMember(of: partition) else { return completion(.rejected(.electing)) }
         send(
             request,
             Call(
@@ -71,12 +72,12 @@ final class ApplicationCalls {
     /// - Parameter mayRelay: whether this node may forward the request, because the sender has no link to the leader.
     func serve(_ request: [UInt8], in partition: PartitionID, mayRelay: Bool, id: UInt64, from node: NodeID) {
         let reply: (ApplicationReply) -> Void = { [peers] in peers.post(.reply(id: id, PeerReply($0)), to: node) }
-        guard Int(partition.rawValue) < context.settings.partitions else { return reply(.refused(.failed)) }
+        guard Int(partition.rawValue) < context.settings.partitions else { return reply(.rejected(.failed)) }
         if applications.leads(partition) {
             return applications.receive(request, in: partition, isLocal: false, reply: reply)
         }
         guard mayRelay, let leader = connectedLeader(of: partition), leader != node else {
-            return reply(.refused(.notLeader(leader: operations.leader(of: partition))))
+            return reply(.rejected(.notLeader(leader: operations.leader(of: partition))))
         }
         let deadline = context.now + Self.relayedTimeout
         send(request, Call(partition: partition, node: leader, isRelayed: false, deadline: deadline, completion: reply))
@@ -88,13 +89,13 @@ final class ApplicationCalls {
         switch reply {
         case .application(let response):
             if call.isRelayed, relays[call.partition] == nil {
-                relays[call.partition] = (node, context.now + Self.relayMilliseconds)
+                relays[call.partition] = (node, context.now + Self.relayLifetimeMilliseconds)
             }
             call.completion(.response(response))
-        case .outcome(.refused(let refusal)):
+        case .outcome(.rejected(let rejection)):
             relays[call.partition] = nil
-            if case .notLeader(let hint) = refusal { follow(hint, of: node, in: call.partition) }
-            call.completion(.refused(refusal))
+            if case .notLeader(let hint) = rejection { applyLeaderHint(hint, from: node, in: call.partition) }
+            call.completion(.rejected(rejection))
         default:
             call.completion(.unknown)
         }
@@ -110,7 +111,9 @@ final class ApplicationCalls {
             let isSuperseded = operations.leader(of: call.partition).map { $0 != call.node } ?? false
             if isSuperseded != (call.supersededAt != nil) { calls[id]?.supersededAt = isSuperseded ? context.now : nil }
         }
-        abandon(isLeaderLost: true) { context.now >= ($0.supersededAt ?? context.now) + Self.lastResponseMilliseconds }
+        abandon(isLeaderLost: true) {
+            context.now >= ($0.supersededAt ?? context.now) + Self.supersededGraceMilliseconds
+        }
     }
 
     func peerDisconnected(_ peer: NodeID, wasLeaving: Bool) {
@@ -118,21 +121,21 @@ final class ApplicationCalls {
         abandon(isLeaderLost: !wasLeaving) { $0.node == peer }
     }
 
-    func end() { abandon(isLeaderLost: false) { _ in true } }
+    func abandonAll() { abandon(isLeaderLost: false) { _ in true } }
 
     private func send(_ request: [UInt8], _ call: Call) {
-        guard calls.count < context.settings.maximumOperations else { return call.completion(.refused(.overloaded)) }
+        guard calls.count < context.settings.maximumOperations else { return call.completion(.rejected(.overloaded)) }
         let id = peers.newID()
         calls[id] = call
         peers.post(.request(id: id, .application(call.partition, request, mayRelay: call.isRelayed)), to: call.node)
     }
 
-    private func follow(_ hint: NodeID?, of node: NodeID, in partition: PartitionID) {
+    private func applyLeaderHint(_ hint: NodeID?, from node: NodeID, in partition: PartitionID) {
         guard let hint, hint != node, hint != cluster.me else { return operations.invalidateLeader(node, partition) }
         if peers.connected.contains(hint) {
-            operations.note(leader: hint, of: partition)
+            operations.record(leader: hint, of: partition)
         } else {
-            relays[partition] = (node, context.now + Self.relayMilliseconds)
+            relays[partition] = (node, context.now + Self.relayLifetimeMilliseconds)
         }
     }
 
@@ -142,13 +145,13 @@ final class ApplicationCalls {
 
     private func nextMember(of partition: PartitionID) -> NodeID? {
         let members = (cluster.map?.partitions[Int(partition.rawValue)].members ?? []).filter(peers.connected.contains)
-        rotation = (rotation + 1) % 1_000_000
-        return members.isEmpty ? nil : members[rotation % members.count]
+        roundRobinIndex = (roundRobinIndex + 1) % 1_000_000
+        return members.isEmpty ? nil : members[roundRobinIndex % members.count]
     }
 
-    private func abandon(isLeaderLost: Bool, where isLost: (Call) -> Bool) {
+    private func abandon(isLeaderLost: Bool, where shouldAbandon: (Call) -> Bool) {
         guard !calls.isEmpty else { return }
-        for id in calls.filter({ isLost($0.value) }).keys.sorted() {
+        for id in calls.filter({ shouldAbandon($0.value) }).keys.sorted() {
             guard let call = calls.removeValue(forKey: id) else { continue }
             if isLeaderLost, !peers.stoppingNodes.contains(call.node) { call.onLeaderLoss() }
             call.completion(.unknown)
@@ -160,8 +163,8 @@ extension PeerReply {
     fileprivate init(_ reply: ApplicationReply) {
         switch reply {
         case .response(let bytes): self = .application(bytes)
-        case .refused(let refusal): self = .outcome(.refused(refusal))
-        case .unsupported: self = .outcome(.refused(.failed))
+        case .rejected(let rejection): self = .outcome(.rejected(rejection))
+        case .unsupported: self = .outcome(.rejected(.failed))
         case .unknown: self = .outcome(.unknown(acked: 0, required: 0))
         }
     }

@@ -17,23 +17,23 @@ package protocol ApplicationGateway: Sendable {
         completion: @escaping @Sendable (ApplicationReply) -> Void)
 
     /// Adds a front end's requests to the traffic that the console shows.
-    func count(_ traffic: Traffic)
+    func recordTraffic(_ traffic: Traffic)
 
     /// Records, for the cluster's status, that a client's request has failed after `duration` without a response.
-    func noteFailure(at key: Key, isWrite: Bool, afterMilliseconds duration: UInt64)
+    func recordFailure(at key: Key, isWrite: Bool, afterMilliseconds duration: UInt64)
 
     /// Returns the number of replicas and the write quorum of the key's partition; `nil` without a cluster map.
     func replication(at key: Key) async -> (replicas: Int, writeQuorum: Int)?
 
     /// Checks whether this node is cut off: it has lacked the cluster map, or the links to too many replicas of the
     /// key's partition, for longer than a node takes to start. `completion` may run on any thread.
-    func checkLinks(to key: Key, completion: @escaping @Sendable (_ isCutOff: Bool) -> Void)
+    func checkIfCutOff(to key: Key, completion: @escaping @Sendable (_ isCutOff: Bool) -> Void)
 }
 
 extension Node: ApplicationGateway {
     /// The time allowed for joining the cluster. A node that still has no cluster map after this long is waiting for an
     /// operator or for other nodes.
-    private static let joinMilliseconds: UInt64 = 10_000
+    private static let joinTimeoutMilliseconds: UInt64 = 10_000
 
     package func call(
         at key: Key, _ request: [UInt8], timeoutMilliseconds: UInt64, onLeaderLoss: @escaping @Sendable () -> Void,
@@ -41,33 +41,35 @@ extension Node: ApplicationGateway {
     ) {
         let partition = key.partition(of: settings.partitions)
         core.run { core in
-            guard let core else { return completion(.refused(.failed)) }
-            core.calls.call(
+            guard let core else { return completion(.rejected(.failed)) }
+            core.applicationCalls.call(
                 partition, request, timeout: timeoutMilliseconds, completion: completion, onLeaderLoss: onLeaderLoss)
         }
     }
 
-    package func checkLinks(to key: Key, completion: @escaping @Sendable (Bool) -> Void) {
+    package func checkIfCutOff(to key: Key, completion: @escaping @Sendable (Bool) -> Void) {
         if !core.put(.report { [self] in completion(isCutOff($0, from: key)) }) { completion(false) }
     }
 
     private func isCutOff(_ report: CoreReport, from key: Key) -> Bool {
-        if isCutOff(report) { return true }
-        guard let map = report.map else { return Clocks.monotonicMilliseconds() >= createdAt + Self.joinMilliseconds }
+        if isIsolatedFromPeers(report) { return true }
+        guard let map = report.map else {
+            return Clocks.monotonicMilliseconds() >= createdAt + Self.joinTimeoutMilliseconds
+        }
         let membership = map.partitions[Int(key.partition(of: settings.partitions).rawValue)]
-        let missing = network.failures.filter { $0.isLasting && $0.kind == .unreachable }.map(\.peer.node)
+        let unreachableNodes = network.failures.filter { $0.isLasting && $0.kind == .unreachable }.map(\.peer.node)
         return !membership.isWriteQuorum(
-            membership.everyone.filter { !missing.contains($0) }, policy: map.unsizedPolicy)
+            membership.everyone.filter { !unreachableNodes.contains($0) }, policy: map.unsizedPolicy)
     }
 
-    package func count(_ traffic: Traffic) { core.run { $0?.operations.add(traffic) } }
+    package func recordTraffic(_ traffic: Traffic) { core.run { $0?.operations.add(traffic) } }
 
-    package func noteFailure(at key: Key, isWrite: Bool, afterMilliseconds duration: UInt64) {
+    package func recordFailure(at key: Key, isWrite: Bool, afterMilliseconds duration: UInt64) {
         let partition: PartitionID = key.partition(of: settings.partitions)
         core.run { core in
             guard let operations = core?.operations else { return }
-            operations.outcomes.note(
-                timedOut: partition, leader: operations.leader(of: partition), isWrite: isWrite, after: duration)
+            operations.outcomeMonitor.recordCommandTimeout(
+                in: partition, leader: operations.leader(of: partition), isWrite: isWrite, after: duration)
         }
     }
 

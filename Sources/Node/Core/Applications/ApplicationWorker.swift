@@ -22,7 +22,7 @@ final class ApplicationWorker: PartitionReader, Sendable {
         var lastID: UInt64 = 0
         var runningID: UInt64 = 0
         /// Whether each unfinished job is cancelled, by job ID.
-        var isCancelled: [UInt64: Bool] = [:]
+        var isCancelledByJobID: [UInt64: Bool] = [:]
     }
 
     private let partition: PartitionID
@@ -34,7 +34,7 @@ final class ApplicationWorker: PartitionReader, Sendable {
         self.partition = partition
         self.clock = clock
         self.mailbox = mailbox
-        try WorkerThread.detach("kv-application") { [self] in serve() }
+        try WorkerThread.detach("kv-application") { [self] in runJobs() }
     }
 
     /// Queues a job. Returns a function that cancels the job, which makes its further reads throw.
@@ -42,23 +42,23 @@ final class ApplicationWorker: PartitionReader, Sendable {
         let id = state.update { state in
             state.lastID += 1
             state.jobs.append(Job(id: state.lastID, work: work, completion: completion))
-            state.isCancelled[state.lastID] = false
+            state.isCancelledByJobID[state.lastID] = false
             return state.lastID
         }
-        return { [state] in state.update { if $0.isCancelled[id] != nil { $0.isCancelled[id] = true } } }
+        return { [state] in state.update { if $0.isCancelledByJobID[id] != nil { $0.isCancelledByJobID[id] = true } } }
     }
 
     /// Makes the thread exit after it has run the queued jobs.
     func stop() { state.update { $0.isStopped = true } }
 
-    private func serve() {
+    private func runJobs() {
         while true {
             let jobs = state.wait { $0.jobs.isEmpty && !$0.isStopped ? nil : exchange(&$0.jobs, with: []) }
             guard !jobs.isEmpty else { return }
             for job in jobs {
                 state.update { $0.runningID = job.id }
                 job.work(self)
-                state.update { $0.isCancelled[job.id] = nil }
+                state.update { $0.isCancelledByJobID[job.id] = nil }
                 mailbox { if $0 != nil { job.completion() } }
             }
         }
@@ -66,7 +66,7 @@ final class ApplicationWorker: PartitionReader, Sendable {
 
     // MARK: PartitionReader
 
-    var milliseconds: UInt64 { clock.monotonicMilliseconds() }
+    var monotonicMilliseconds: UInt64 { clock.monotonicMilliseconds() }
 
     func read(_ keys: [Key]) throws -> [Record?] {
         try checkCancellation()
@@ -83,7 +83,7 @@ final class ApplicationWorker: PartitionReader, Sendable {
     }
 
     private func checkCancellation() throws {
-        if state.update({ $0.isCancelled[$0.runningID] == true }) { throw CancellationError() }
+        if state.update({ $0.isCancelledByJobID[$0.runningID] == true }) { throw CancellationError() }
     }
 
     private func readOnCore<Value: Sendable>(
@@ -91,7 +91,7 @@ final class ApplicationWorker: PartitionReader, Sendable {
     ) throws -> Value {
         let result = Monitor<Result<Value, StorageError>?>(nil)
         mailbox { core in
-            guard let core else { return result.update { $0 = .failure(CoreLoop.stopped) } }
+            guard let core else { return result.update { $0 = .failure(CoreLoop.stoppedError) } }
             start(core.reads) { value in result.update { $0 = value } }
         }
         return try result.wait { $0 }.get()

@@ -35,21 +35,22 @@ final class Applications {
     ) {
         // Without a quorum, an application would hold the request until a quorum is reachable again, and the caller
         // would not know the outcome.
-        guard replicas[partition]?.machine.lacksQuorumToSync != true else { return reply(.refused(.electing)) }
+        guard replicas[partition]?.machine.lacksQuorumToSync != true else { return reply(.rejected(.electing)) }
         if let entry = running.first(where: { $0.host.partition == partition && $0.host.isCurrent }) {
             return entry.application.receive(request, isLocal: isLocal, reply: reply)
         }
-        guard let make = context.settings.makeApplication, let replica = replicas[partition],
+        guard let makeApplication = context.settings.makeApplication, let replica = replicas[partition],
             let ballot = replica.leadingBallot
-        else { return reply(.refused(.failed)) }
+        else { return reply(.rejected(.failed)) }
         let host = LeadershipHost(
             partition, ballot: ballot, context: context, replicas: replicas, operations: operations, reads: reads,
             mailbox: mailbox)
-        let application = make(host)
+        let application = makeApplication(host)
         running.append((host, application))
         application.receive(request, isLocal: isLocal, reply: reply)
     }
 
+    /// Stops the applications whose leadership has ended, and lets the others do their pending work.
     func advance() {
         replicas.expirations.sweep(now: context.now)
         guard !running.isEmpty else { return }
@@ -57,13 +58,15 @@ final class Applications {
         for entry in running {
             entry.host.hasNewOutcomes = false
             entry.application.advance()
-            entry.host.delayHandOver(entry.application.delaysHandOver)
+            entry.host.delayLeadershipTransfer(entry.application.delaysLeadershipTransfer)
         }
     }
 
-    func checkCommits() { for entry in running { operations.outcomes.checkCommits(in: entry.host.partition) } }
+    func checkForSlowCommits() {
+        for entry in running { operations.outcomeMonitor.checkCommits(in: entry.host.partition) }
+    }
 
-    func end() { stop { _ in true } }
+    func stopAll() { stop { _ in true } }
 
     private func stop(where hasEnded: (LeadershipHost) -> Bool) {
         while let index = running.firstIndex(where: { hasEnded($0.host) }) {

@@ -7,30 +7,32 @@ import KVReplication
 final class ExpirationLog {
     static let retention: UInt64 = 5_000
 
-    private var tags: [[UInt8]: (since: UInt64, expirations: [Expiration])] = [:]
+    private var expirationsByTag: [[UInt8]: (since: UInt64, expirations: [Expiration])] = [:]
     private var bytes: Int = 0
-    private var nextSweep: UInt64 = 0
+    private var nextSweepAt: UInt64 = 0
     /// The number of expirations that were dropped because of the memory limit.
-    private(set) var dropped: UInt64 = 0
+    private(set) var droppedCount: UInt64 = 0
 
     func add(_ expiration: Expiration, now: UInt64) {
         let key: [UInt8] = expiration.key.bytes
         guard key.first == UInt8(ascii: "{"), let end = key.firstIndex(of: UInt8(ascii: "}")) else { return }
-        guard bytes < Expiration.maximumBytes else { return dropped += 1 }
-        tags[Array(key[...end]), default: (now, [])].expirations.append(expiration)
+        guard bytes < Expiration.maximumQueueBytes else { return droppedCount += 1 }
+        expirationsByTag[Array(key[...end]), default: (now, [])].expirations.append(expiration)
         bytes += expiration.bytes
     }
 
     func take(_ tag: [UInt8]) -> [Expiration] {
-        guard !tags.isEmpty, let expirations = tags.removeValue(forKey: tag)?.expirations else { return [] }
+        guard !expirationsByTag.isEmpty, let expirations = expirationsByTag.removeValue(forKey: tag)?.expirations else {
+            return []
+        }
         for expiration in expirations { bytes -= expiration.bytes }
         return expirations
     }
 
     /// Drops the expirations of each tag that no application has taken within `retention`.
     func sweep(now: UInt64) {
-        guard !tags.isEmpty, now >= nextSweep else { return }
-        nextSweep = now + Self.retention / 5
-        for tag in tags.compactMap({ now >= $1.since + Self.retention ? $0 : nil }) { _ = take(tag) }
+        guard !expirationsByTag.isEmpty, now >= nextSweepAt else { return }
+        nextSweepAt = now + Self.retention / 5
+        for tag in expirationsByTag.compactMap({ now >= $1.since + Self.retention ? $0 : nil }) { _ = take(tag) }
     }
 }

@@ -5,7 +5,7 @@ import KVReplication
 /// before its transaction compares them. For the replication protocol this is equivalent to a slow clock. That is safe,
 /// because a key that was reported as expired already has a tombstone. Times are in milliseconds since 1970.
 struct ExpiryHolds {
-    static let maximumMilliseconds: UInt64 = 5_000
+    static let maximumHoldMilliseconds: UInt64 = 5_000
 
     private var holds: [(prefix: [UInt8], since: UInt64)] = []
 
@@ -19,12 +19,12 @@ struct ExpiryHolds {
     mutating func release(_ prefix: [UInt8]) { holds.removeAll { $0.prefix == prefix } }
 
     /// Returns the time against which an operation checks expiry. Client operations always use the real time.
-    func wall(for pending: PendingOperation, at wall: UInt64) -> UInt64 {
+    func expiryClock(for pending: PendingOperation, now wall: UInt64) -> UInt64 {
         switch pending.origin {
         case .client, .batch, .peer, .detour: return wall
-        case .application, .listing:
+        case .application, .internalRead:
             guard let key = pending.operation.key, let hold = holds.first(where: { key.hasPrefix($0.prefix) }),
-                (hold.since..<hold.since + Self.maximumMilliseconds).contains(wall)
+                (hold.since..<hold.since + Self.maximumHoldMilliseconds).contains(wall)
             else { return wall }
             return hold.since
         }

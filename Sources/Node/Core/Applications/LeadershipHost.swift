@@ -20,7 +20,7 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
     private var worker: ApplicationWorker?
     private var hasEnded = false
     private var closingSince: UInt64?
-    private var isDelayingHandOver = false
+    private var isDelayingTransfer = false
     private var isWorkerFailureLogged = false
     /// Creates the worker thread. Tests replace this with a factory that fails.
     var makeWorker: (PartitionID, NodeClock, @escaping ApplicationWorker.Mailbox) throws -> ApplicationWorker = {
@@ -40,20 +40,23 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
         self.mailbox = mailbox
     }
 
+    /// Whether this host is still usable: it has not been stopped, the node still leads under `ballot`, and the storage
+    /// has not failed.
     var isCurrent: Bool {
         !hasEnded && replicas[partition]?.leadingBallot == ballot && context.storage.failure == nil
     }
 
-    func delayHandOver(_ isWanted: Bool) {
-        guard isWanted || isDelayingHandOver, isCurrent, let replica = replicas[partition] else { return }
+    /// Delays a planned leadership transfer while the application requests it, for at most `maximumDelayMilliseconds`.
+    func delayLeadershipTransfer(_ isRequested: Bool) {
+        guard isRequested || isDelayingTransfer, isCurrent, let replica = replicas[partition] else { return }
         // The state machine would also reject the queued operations, but only after a prefetch, which would delay the
         // leadership transfer.
-        if isClosing { operations.rejectQueued(ofApplicationIn: partition) }
-        closingSince = isClosing ? closingSince ?? now : nil
-        let delays = isWanted && now < (closingSince ?? now) + Self.maximumDelayMilliseconds
-        guard exchange(&isDelayingHandOver, with: delays) != delays else { return }
-        replica.delayClosing(delays)
-        guard !delays, closingSince.take() != nil else { return }
+        if isSteppingDown { operations.rejectQueued(ofApplicationIn: partition) }
+        closingSince = isSteppingDown ? closingSince ?? now : nil
+        let shouldDelay = isRequested && now < (closingSince ?? now) + Self.maximumDelayMilliseconds
+        guard exchange(&isDelayingTransfer, with: shouldDelay) != shouldDelay else { return }
+        replica.delayClosing(shouldDelay)
+        guard !shouldDelay, closingSince.take() != nil else { return }
         // Tick now, because the application may be busy again by the next regular tick.
         replicas.step(partition, .tick)
         hasNewOutcomes = true
@@ -67,19 +70,19 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
     // MARK: ApplicationHost
 
     var now: UInt64 { context.now }
-    var wall: UInt64 { context.wall }
+    var wallMilliseconds: UInt64 { context.wallTime }
     var reader: any PartitionReader { self }
     var areReadsSlow: Bool { context.prefetcher.isSlow }
-    var level: Int { operations.level }
-    var acceptsReclaimNotes: Bool { operations.acceptsReclaimNotes }
+    var clusterLevel: Int { operations.level }
+    var acceptsReclaimNotesWhenFull: Bool { operations.supportsReclaimNotes }
     var isFlushingBacklog: Bool {
-        (context.storage.isOverLimit || context.storage.isAheadOfFreeSpace) && context.storage.degradation == nil
+        (context.storage.isOverLimit || context.storage.isOverUnflushedLimit) && context.storage.degradation == nil
     }
 
-    func holds(_ key: Key) -> Bool { key.partition(of: context.settings.partitions) == partition }
+    func ownsKey(_ key: Key) -> Bool { key.partition(of: context.settings.partitions) == partition }
 
     func submit(_ operation: Operation, completion: @escaping (Outcome) -> Void) {
-        guard isCurrent else { return completion(.refused(.notLeader(leader: nil))) }
+        guard isCurrent else { return completion(.rejected(.notLeader(leader: nil))) }
         operations.begin(
             partition, operation, deadline: now + Self.timeout(of: operation),
             from: .application(ballot) { [self] outcome in
@@ -95,19 +98,21 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
         if case .transaction(let transaction) = operation {
             for case .put(_, let value, _, _) in transaction.then { bytes += value.count }
         }
-        return operationTimeout + UInt64(bytes / Operation.slowestBytesPerMillisecond)
+        return operationTimeout + UInt64(bytes / Operation.minimumBytesPerMillisecond)
     }
 
-    func holdExpiry(of prefix: [UInt8]) { replicas.expiries.holds.hold(prefix, at: context.wall) }
-    func releaseExpiry(of prefix: [UInt8]) { replicas.expiries.holds.release(prefix) }
+    func suspendExpiry(of prefix: [UInt8]) { replicas.expiries.holds.hold(prefix, at: context.wallTime) }
+    func resumeExpiry(of prefix: [UInt8]) { replicas.expiries.holds.release(prefix) }
 
     func takeExpirations(tagged tag: [UInt8]) -> [Expiration] { replicas.expirations.take(tag) }
-    var droppedExpirations: UInt64 { replicas.expirations.dropped }
+    var droppedExpirationCount: UInt64 { replicas.expirations.droppedCount }
 
-    var isClosing: Bool { replicas[partition]?.machine.isClosing == true }
-    var end: LeadershipEnd? { replicas[partition]?.machine.lastEnd.flatMap { $0.ballot == ballot ? $0 : nil } }
+    var isSteppingDown: Bool { replicas[partition]?.machine.isClosing == true }
+    var endedLeadership: EndedLeadership? {
+        replicas[partition]?.machine.lastEndedLeadership.flatMap { $0.ballot == ballot ? $0 : nil }
+    }
 
-    func directlyFollows(_ end: LeadershipEnd) -> Bool? {
+    func directlyFollows(_ end: EndedLeadership) -> Bool? {
         guard isCurrent, let replica = replicas[partition] else { return false }
         // Only a recent election qualifies, because the expiration log may have dropped older expirations before the
         // application took them.
@@ -139,12 +144,12 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
 
     // MARK: PartitionReader
 
-    var milliseconds: UInt64 { context.clock.monotonicMilliseconds() }
+    var monotonicMilliseconds: UInt64 { context.clock.monotonicMilliseconds() }
 
-    func read(_ keys: [Key]) -> [Record?] { reads.readNow(partition, keys) }
+    func read(_ keys: [Key]) -> [Record?] { reads.readBlocking(partition, keys) }
 
     func keys(prefix: [UInt8], after: Key?, limit: Int, liveAt wall: UInt64) -> (keys: [Key], reach: Key?)? {
-        reads.listNow(partition, ListRequest(keysWith: prefix, after: after, limit: limit), liveAt: wall)
+        reads.listBlocking(partition, ListRequest(keysWith: prefix, after: after, limit: limit), liveAt: wall)
     }
 }
 

@@ -12,22 +12,22 @@ final class ClusterState {
         var map: ClusterMap?
         var fence: UInt64 = 0
         var leftBehind: LeftBehind?
-        var service: Service?
+        var lastServed: LastServed?
         var history = JournalHistory()
         var peerMarks: [JournalMark] = []
         var system = SystemImage()
     }
 
     /// The last boot in which the node served requests, and the node ID that it had then.
-    struct Service: Hashable, Codable {
+    struct LastServed: Hashable, Codable {
         let node: NodeID
         let boot: UInt64
     }
 
-    static let identityName = "identity"
-    static let fenceName = "fence"
-    static let leftBehindName = "left_behind"
-    static let serviceName = "served"
+    static let identityMetadataKey = "identity"
+    static let fenceMetadataKey = "fence"
+    static let leftBehindMetadataKey = "left_behind"
+    static let lastServedMetadataKey = "served"
     static let leftBehindReason =
         "this node has stopped serving: a recovery has continued the cluster without it. `kv status` shows how to "
         + "bring it back"
@@ -38,52 +38,54 @@ final class ClusterState {
     private let context: CoreContext
     private(set) var identity: NodeIdentity
     private(set) var map: ClusterMap?
-    private var mapPosition: UInt64 = 0
+    private var mapJournalPosition: UInt64 = 0
     /// The recovery fence: memberships, maps and identities of a lower epoch are rejected (rule 11 of
     /// docs/maintainers/protocol.md).
     private(set) var fence: UInt64
-    private var fencePosition: UInt64 = 0
-    private(set) var controllerRefusal: String?
-    private var lostMark: JournalMark?
+    private var fenceJournalPosition: UInt64 = 0
+    private(set) var controllerRejection: String?
+    /// A journal position that a peer remembers, but that this data directory does not contain. It proves a rollback.
+    private var rollbackEvidence: JournalMark?
     private var dropEvidence: LeftBehind?
-    private var service: Service?
+    private var lastServed: LastServed?
 
     init(_ stored: Stored, context: CoreContext) {
         self.context = context
         identity = stored.identity
         map = stored.map
         fence = stored.fence
-        lostMark = stored.history.lost
+        rollbackEvidence = stored.history.lost
         dropEvidence = stored.leftBehind
-        service = stored.service
+        lastServed = stored.lastServed
     }
 
     var me: NodeID { identity.node }
     var level: Int { map?.level ?? 0 }
-    var isFenceDurable: Bool { context.storage.durable >= fencePosition }
-    var isRolledBack: Bool { lostMark?.belongs(to: identity) == true }
+    var isFenceDurable: Bool { context.storage.durable >= fenceJournalPosition }
+    var isRolledBack: Bool { rollbackEvidence?.belongs(to: identity) == true }
     /// Why the controller or a peer rejected this node; `nil` if none did. A rejected node does not vote.
-    var refusal: String? {
-        controllerRefusal ?? (isRolledBack ? Self.rollbackReason : leftBehind == nil ? nil : Self.leftBehindReason)
+    var rejectionReason: String? {
+        controllerRejection ?? (isRolledBack ? Self.rollbackReason : leftBehind == nil ? nil : Self.leftBehindReason)
     }
-    var leftBehind: LeftBehind? { dropEvidence?.holds(for: me, map: map, fence: fence) == true ? dropEvidence : nil }
-    var servedBoot: UInt64? { service?.node == me ? service?.boot : nil }
-    var isMapDurable: Bool { context.storage.durable >= mapPosition }
+    /// The evidence that a recovery has dropped this node from the cluster, if that evidence still applies.
+    var leftBehind: LeftBehind? { dropEvidence?.applies(for: me, map: map, fence: fence) == true ? dropEvidence : nil }
+    var lastServedBoot: UInt64? { lastServed?.node == me ? lastServed?.boot : nil }
+    var isMapDurable: Bool { context.storage.durable >= mapJournalPosition }
 
     func name(of node: NodeID?) -> String? {
         guard let node else { return nil }
         return node == me ? context.settings.name : map?.node(node)?.name
     }
 
-    func note(refusal: String?) { controllerRefusal = refusal }
-    func note(lost mark: JournalMark) { lostMark = mark }
+    func setControllerRejection(reason: String?) { controllerRejection = reason }
+    func recordRollback(evidence mark: JournalMark) { rollbackEvidence = mark }
 
     /// Records that the node has served requests in this boot. If a recovery has dropped the node from the cluster, its
     /// data directory may now have writes that exist nowhere else.
     func recordServing() {
-        guard servedBoot != identity.boot else { return }
-        service = Service(node: me, boot: identity.boot)
-        context.save(service, as: Self.serviceName)
+        guard lastServedBoot != identity.boot else { return }
+        lastServed = LastServed(node: me, boot: identity.boot)
+        context.save(lastServed, as: Self.lastServedMetadataKey)
     }
 
     /// Stores the first report that a recovery has dropped this node from the cluster. Returns whether the report is
@@ -92,10 +94,10 @@ final class ClusterState {
     func recordDrop(by witness: NodeID?, wasServing: Bool) -> Bool {
         let evidence = LeftBehind(node: me, witness: witness, mapEpoch: map?.epoch ?? 0, wasServing: wasServing)
         guard leftBehind == nil || wasServing && leftBehind?.wasServing == false,
-            evidence.holds(for: me, map: map, fence: fence)
+            evidence.applies(for: me, map: map, fence: fence)
         else { return false }
         dropEvidence = evidence
-        context.save(evidence, as: Self.leftBehindName)
+        context.save(evidence, as: Self.leftBehindMetadataKey)
         context.logger.error("\(Self.leftBehindReason)", metadata: ["kv.peer": "\(name(of: witness) ?? "controller")"])
         return true
     }
@@ -106,26 +108,29 @@ final class ClusterState {
             context.logger.error("ignored a cluster map with a different cluster ID or partition count")
             return false
         }
-        guard map.epoch > self.map?.epoch ?? 0, map.epoch >= fence, mayStore(level: map.level) else { return false }
+        guard map.epoch > self.map?.epoch ?? 0, map.epoch >= fence, ensureStorageSupports(level: map.level) else {
+            return false
+        }
         do {
             try context.storage.saveMap(map)
         } catch {
             context.logger.error("failed to save the cluster map", metadata: ["error": "\(error)"])
         }
-        (self.map, mapPosition) = (map, context.storage.appended)
+        (self.map, mapJournalPosition) = (map, context.storage.appended)
         adoptIncarnation(from: map)
         return true
     }
 
-    func forgetMap() {
+    func deleteMap() {
         map = nil
-        context.storage.forgetMap()
+        context.storage.deleteMap()
     }
 
     func adopt(_ identity: NodeIdentity) {
         self.identity = identity
         do {
-            context.storage.saveNodeMetadata(Self.identityName, try Array(JSONEncoder.sorting.encode(identity)))
+            context.storage.saveNodeMetadata(
+                Self.identityMetadataKey, try Array(JSONEncoder.sortedKeys.encode(identity)))
         } catch {
             context.logger.error("failed to save the node identity", metadata: ["error": "\(error)"])
         }
@@ -134,15 +139,15 @@ final class ClusterState {
     /// Raises the fence to `epoch` and stores it. Returns `false` if the fence is already at least that high.
     func raiseFence(to epoch: UInt64) -> Bool {
         guard epoch > fence else { return false }
-        context.storage.saveNodeMetadata(Self.fenceName, Array(String(epoch).utf8))
-        (fence, fencePosition) = (epoch, context.storage.appended)
+        context.storage.saveNodeMetadata(Self.fenceMetadataKey, Array(String(epoch).utf8))
+        (fence, fenceJournalPosition) = (epoch, context.storage.appended)
         context.logger.notice("cluster recovery started", metadata: ["kv.fence": "\(epoch)"])
         return true
     }
 
     /// Raises the data directory's cluster level to `level` if it is lower. Returns whether the directory may now store
     /// that level's formats. After the level is raised, older releases reject the directory.
-    func mayStore(level: Int) -> Bool {
+    func ensureStorageSupports(level: Int) -> Bool {
         guard level > context.storage.level else { return true }
         do {
             try context.storage.raise(to: level)
@@ -158,10 +163,11 @@ final class ClusterState {
     /// directory that was restored from a copy gets a new incarnation, so that the original machine is not mistaken for
     /// this node if it comes back.
     private func adoptIncarnation(from map: ClusterMap) {
-        guard fence > 0, let own = map.node(me), own.name == identity.name, own.incarnation != identity.incarnation
+        guard fence > 0, let mapEntry = map.node(me), mapEntry.name == identity.name,
+            mapEntry.incarnation != identity.incarnation
         else { return }
         var renewed = identity
-        renewed.incarnation = own.incarnation
+        renewed.incarnation = mapEntry.incarnation
         adopt(renewed)
         context.logger.notice("rejoined the cluster with a data directory that was restored from a copy")
     }
@@ -169,7 +175,7 @@ final class ClusterState {
 
 extension JSONEncoder {
     /// An encoder that sorts keys, so that equal values have equal bytes in every process.
-    static var sorting: JSONEncoder {
+    static var sortedKeys: JSONEncoder {
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
         return encoder

@@ -9,35 +9,35 @@ final class ControllerSession: Sendable {
     private struct State {
         var trust = ControllerTrust()
         var position: StartPosition
-        var objection: ControllerTrust.Objection?
-        var explanation: String?
+        var objection: ControllerTrust.DistrustReason?
+        var distrustReason: String?
         var rejoinReason: String?
         /// The ID of the controller that must be sent this node's `Holdings`; 0 means the next controller that
         /// responds.
         var holdingsRecipient: UInt64?
         /// The ID of the last controller that was sent the holdings without requesting them.
         var lastHoldingsRecipient: UInt64?
-        var checksum: (cluster: UInt64, epoch: UInt64, value: UInt32)?
-        var setAsidePaths: [String]?
-        var setAsideCheckedAt: UInt64 = 0
+        var cachedChecksum: (cluster: UInt64, epoch: UInt64, value: UInt32)?
+        var oldDataPaths: [String]?
+        var oldDataCheckedAt: UInt64 = 0
         var trafficReportedAt: UInt64 = 0
     }
 
     /// The interval between checks for whether an operator has removed the directories that were moved aside.
-    private static let setAsideCheckMilliseconds: UInt64 = 10_000
-    private static let trafficMilliseconds: UInt64 = 4_900
+    private static let oldDataCheckIntervalMilliseconds: UInt64 = 10_000
+    private static let trafficReportIntervalMilliseconds: UInt64 = 4_900
 
     private let directory: DataDirectory
     private let state: Mutex<State>
 
-    /// - Parameter found: the journal's position before this process wrote anything.
-    init(directory: DataDirectory, found: UInt64) {
+    /// - Parameter positionAtStart: the journal's position before this process wrote anything.
+    init(directory: DataDirectory, positionAtStart: UInt64) {
         self.directory = directory
-        state = Mutex(State(position: StartPosition(found: found)))
+        state = Mutex(State(position: StartPosition(positionAtStart: positionAtStart)))
     }
 
     /// Why the controller's last reply was ignored, as a human-readable sentence.
-    var distrustReason: String? { state.locked { $0.explanation } }
+    var distrustReason: String? { state.locked { $0.distrustReason } }
 
     /// Why this node must restart with an empty data directory; `nil` if it need not.
     var rejoinReason: String? { state.locked { $0.rejoinReason } }
@@ -51,21 +51,21 @@ final class ControllerSession: Sendable {
         state.locked { state in
             if let ballot = reply.ballot, ballot != .zero {
                 let isForeign = reply.cluster != cluster
-                guard isForeign || state.trust.follow(ballot, now: now) else { return (false, nil) }
+                guard isForeign || state.trust.acceptBallot(ballot, now: now) else { return (false, nil) }
             } else if let number = reply.controller {
-                state.trust.noteResponse(number, now: now)
+                state.trust.recordResponse(number, now: now)
             }
-            let objection = state.trust.objection(to: reply, cluster: cluster, epoch: epoch)
+            let objection = state.trust.distrustReason(to: reply, cluster: cluster, epoch: epoch)
             let hasObjectionChanged = objection != state.objection
             state.objection = objection
-            state.explanation = objection?.explanation(cluster: cluster, epoch: epoch)
-            return (objection == nil, hasObjectionChanged ? state.explanation : nil)
+            state.distrustReason = objection?.explanation(cluster: cluster, epoch: epoch)
+            return (objection == nil, hasObjectionChanged ? state.distrustReason : nil)
         }
     }
 
     /// Returns the journal position to report to the controller: see `StartPosition`.
-    func reportedPosition(_ durable: UInt64) -> UInt64 { state.locked { $0.position.reported(durable) } }
-    func welcomed() { state.locked { $0.position.welcomed() } }
+    func reportedPosition(_ durable: UInt64) -> UInt64 { state.locked { $0.position.positionToReport(durable) } }
+    func recordControllerConfirmation() { state.locked { $0.position.recordControllerConfirmation() } }
 
     /// The ID of the controller that must be sent this node's `Holdings`, the map and replicas that a recovery needs.
     /// When this is not `nil`, the next heartbeat carries them.
@@ -82,7 +82,7 @@ final class ControllerSession: Sendable {
     }
 
     /// Records that the heartbeat with the holdings was delivered.
-    func delivered(_ holdingsRecipient: UInt64?) {
+    func markHoldingsDelivered(_ holdingsRecipient: UInt64?) {
         state.locked { state in
             guard let holdingsRecipient else { return }
             state.holdingsRecipient = nil
@@ -93,35 +93,37 @@ final class ControllerSession: Sendable {
     /// Returns the checksum of the node's map. O(partitions) for a new map, O(1) after that.
     func checksum(of map: ClusterMap) -> UInt32 {
         state.locked { state in
-            if let known = state.checksum, known.cluster == map.cluster, known.epoch == map.epoch { return known.value }
+            if let cached = state.cachedChecksum, cached.cluster == map.cluster, cached.epoch == map.epoch {
+                return cached.value
+            }
             let value = map.checksum
-            state.checksum = (map.cluster, map.epoch, value)
+            state.cachedChecksum = (map.cluster, map.epoch, value)
             return value
         }
     }
 
     /// Returns the directories with this node's earlier data, which were moved aside when the node restarted as a new
     /// member; `nil` once an operator has removed them all. Reads the disk at most every 10 seconds.
-    func setAside(now: UInt64) -> [String]? {
-        let known = state.locked { state -> [String]? in
-            if state.setAsidePaths != nil, now < state.setAsideCheckedAt + Self.setAsideCheckMilliseconds {
-                return state.setAsidePaths
+    func oldDataDirectories(now: UInt64) -> [String]? {
+        let cached = state.locked { state -> [String]? in
+            if state.oldDataPaths != nil, now < state.oldDataCheckedAt + Self.oldDataCheckIntervalMilliseconds {
+                return state.oldDataPaths
             }
-            state.setAsideCheckedAt = now
+            state.oldDataCheckedAt = now
             return nil
         }
-        if let known { return known.isEmpty ? nil : known }
+        if let cached { return cached.isEmpty ? nil : cached }
         // Only startup adds such directories, so the data directory, which may have many entries, is listed only once.
-        let found = directory.setAsideDirectories(of: state.locked { $0.setAsidePaths })
-        state.locked { $0.setAsidePaths = found }
+        let found = directory.setAsideDirectories(of: state.locked { $0.oldDataPaths })
+        state.locked { $0.oldDataPaths = found }
         return found.isEmpty ? nil : found
     }
 
     /// Returns whether the next report of client traffic to the controller is due, and if so restarts the 5-second
     /// interval.
-    func isTrafficDue(now: UInt64) -> Bool {
+    func beginTrafficReportIfDue(now: UInt64) -> Bool {
         state.locked { state in
-            guard now >= state.trafficReportedAt + Self.trafficMilliseconds else { return false }
+            guard now >= state.trafficReportedAt + Self.trafficReportIntervalMilliseconds else { return false }
             state.trafficReportedAt = now
             return true
         }

@@ -7,41 +7,43 @@ import KVProtocols
 /// own state then takes precedence.
 struct ControllerTrust: Sendable {
     /// Why a reply is ignored.
-    enum Objection: Hashable, Sendable {
-        case contested
-        case foreign(UInt64)
-        case outdated(UInt64)
+    enum DistrustReason: Hashable, Sendable {
+        case twoControllers
+        case otherCluster(UInt64)
+        case outdatedMap(UInt64)
     }
 
     /// If two controllers respond, one of them must be silent for this long before the other is trusted.
-    static let silenceMilliseconds: UInt64 = 5_000
+    static let silenceTimeoutMilliseconds: UInt64 = 5_000
     private static let maximumResponders = 8
 
-    /// The IDs (`HeartbeatReply.controller`) of the controllers that responded within `silenceMilliseconds`, most
-    /// recent last.
+    /// The IDs (`HeartbeatReply.controller`) of the controllers that responded within `silenceTimeoutMilliseconds`,
+    /// most recent last.
     private var responders: [(number: UInt64, at: UInt64)] = []
-    private(set) var isContested = false
-    private var elected: (ballot: Ballot, at: UInt64)?
+    private(set) var hasTwoControllers = false
+    private var newestElected: (ballot: Ballot, at: UInt64)?
 
     /// Records the ballot of an embedded controller, and returns whether no newer controller is known. Ballots order
     /// embedded controllers, so responses from two of them are not a conflict. The newest ballot is forgotten after
-    /// `silenceMilliseconds`, because restoring the controller's voters from backups lowers their ballots.
-    mutating func follow(_ ballot: Ballot, now: UInt64) -> Bool {
-        if let elected, ballot < elected.ballot, now < elected.at + Self.silenceMilliseconds { return false }
-        (elected, responders, isContested) = ((ballot, now), [], false)
+    /// `silenceTimeoutMilliseconds`, because restoring the controller's voters from backups lowers their ballots.
+    mutating func acceptBallot(_ ballot: Ballot, now: UInt64) -> Bool {
+        if let newestElected, ballot < newestElected.ballot, now < newestElected.at + Self.silenceTimeoutMilliseconds {
+            return false
+        }
+        (newestElected, responders, hasTwoControllers) = ((ballot, now), [], false)
         return true
     }
 
     /// Records which controller process responded. A new ID means a restarted controller. An ID that reappears after a
     /// different ID means that two controllers are running.
-    mutating func noteResponse(_ number: UInt64, now: UInt64) {
-        responders.removeAll { now >= $0.at + Self.silenceMilliseconds }
-        if let known = responders.firstIndex(where: { $0.number == number }) {
-            if known < responders.count - 1 { isContested = true }
-            responders.remove(at: known)
+    mutating func recordResponse(_ number: UInt64, now: UInt64) {
+        responders.removeAll { now >= $0.at + Self.silenceTimeoutMilliseconds }
+        if let index = responders.firstIndex(where: { $0.number == number }) {
+            if index < responders.count - 1 { hasTwoControllers = true }
+            responders.remove(at: index)
         }
         responders.append((number, now))
-        if responders.count == 1 { isContested = false }
+        if responders.count == 1 { hasTwoControllers = false }
         if responders.count > Self.maximumResponders { responders.removeFirst() }
     }
 
@@ -49,29 +51,31 @@ struct ControllerTrust: Sendable {
     /// - Parameters:
     ///   - cluster: the node's cluster; 0 while the node belongs to no cluster, or holds no cluster's data.
     ///   - epoch: the lowest acceptable map epoch.
-    func objection(to reply: HeartbeatReply, cluster: UInt64, epoch: UInt64) -> Objection? {
-        if isContested { return .contested }
+    func distrustReason(to reply: HeartbeatReply, cluster: UInt64, epoch: UInt64) -> DistrustReason? {
+        if hasTwoControllers { return .twoControllers }
         guard cluster != 0 else { return nil }
-        if reply.cluster != cluster { return .foreign(reply.cluster) }
+        if reply.cluster != cluster { return .otherCluster(reply.cluster) }
         // Releases of cluster level 5 do not send their map epoch.
-        guard reply.verdict != .welcome, reply.fence == nil, let theirs = reply.mapEpoch, theirs < epoch else {
+        guard reply.verdict != .welcome, reply.fence == nil, let controllerEpoch = reply.mapEpoch,
+            controllerEpoch < epoch
+        else {
             return nil
         }
-        return .outdated(theirs)
+        return .outdatedMap(controllerEpoch)
     }
 }
 
-extension ControllerTrust.Objection {
+extension ControllerTrust.DistrustReason {
     /// Describes the problem and its remedy, for the status and the log.
     func explanation(cluster: UInt64, epoch: UInt64) -> String {
         switch self {
-        case .contested:
+        case .twoControllers:
             "two controllers are responding: stop one of them. Until then, this node keeps its current cluster map"
-        case .foreign(let other):
+        case .otherCluster(let other):
             "the controller belongs to another cluster (\(other), this node's is \(cluster)), so the node ignores it. "
                 + "Restore the controller's data directory, or run `kv recover` to rebuild it from the nodes"
-        case .outdated(let theirs):
-            "the controller has map epoch \(theirs), but this node has \(epoch): its data directory is an old copy, so the node ignores it. "
+        case .outdatedMap(let controllerEpoch):
+            "the controller has map epoch \(controllerEpoch), but this node has \(epoch): its data directory is an old copy, so the node ignores it. "
                 + "Run `kv recover` to rebuild the cluster map from the nodes"
         }
     }

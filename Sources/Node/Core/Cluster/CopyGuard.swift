@@ -21,7 +21,7 @@ final class CopyGuard: Sendable {
     /// Flags the heartbeat if this process is unconfirmed or is a copy.
     /// - Parameter hasLink: whether a link to any peer is up. This confirms the process, because a link includes a
     ///   connection from the peer to the node's address, which a copy never receives.
-    func describe(in heartbeat: inout Heartbeat, hasLink: Bool) {
+    func setFlags(in heartbeat: inout Heartbeat, hasLink: Bool) {
         if hasLink { confirm() }
         let current: State = state.locked { $0 }
         if !current.isConfirmed, heartbeat.mapEpoch > 0 { heartbeat.isUnconfirmed = true }
@@ -33,16 +33,16 @@ final class CopyGuard: Sendable {
     /// - Parameter reply: `nil` if the heartbeat got no reply.
     /// - Returns: the identity to present to peers, if it changes. The links are suspended by presenting an identity
     ///   whose cluster ID is 0.
-    func linkIdentity(_ identity: NodeIdentity, after reply: HeartbeatReply?) -> NodeIdentity? {
+    func updateLinkIdentity(_ identity: NodeIdentity, after reply: HeartbeatReply?) -> NodeIdentity? {
         // A reply in which another node only relays the map does not show whether there is a controller.
         if let reply, reply.isRelay == true, reply.controller == nil { return nil }
         return state.locked { state in
-            let suspends: Bool = state.isCopy || reply?.suspendsLinks == true && reply?.cluster == identity.cluster
-            guard suspends != state.areLinksSuspended else { return nil }
-            state.areLinksSuspended = suspends
-            var shown: NodeIdentity = identity
-            if suspends { shown.cluster = 0 }
-            return shown
+            let shouldSuspend: Bool = state.isCopy || reply?.suspendsLinks == true && reply?.cluster == identity.cluster
+            guard shouldSuspend != state.areLinksSuspended else { return nil }
+            state.areLinksSuspended = shouldSuspend
+            var presented: NodeIdentity = identity
+            if shouldSuspend { presented.cluster = 0 }
+            return presented
         }
     }
 }

@@ -21,19 +21,19 @@ struct HeartbeatExchange: Sendable {
     }
 
     /// The heartbeat interval during a recovery.
-    private static let recoveryMilliseconds = 50
+    private static let recoveryIntervalMilliseconds = 50
 
     let settings: NodeSettings
     let session: ControllerSession
     let clock: NodeClock
     let logger: Logger
-    let copies = CopyGuard()
+    let copyGuard = CopyGuard()
 
     /// Returns the time until the next heartbeat. The controller may request more frequent heartbeats, at most one
     /// every 50 ms. It cannot request less frequent heartbeats, because it relies on them to detect failed nodes.
-    static func interval(usual: UInt64, wanted: Int?) -> UInt64 {
-        guard let wanted else { return usual }
-        return min(usual, UInt64(max(50, wanted)))
+    static func interval(configured: UInt64, requested: Int?) -> UInt64 {
+        guard let requested else { return configured }
+        return min(configured, UInt64(max(50, requested)))
     }
 
     /// Builds a heartbeat. The caller adds the state of the links, and the node's `Holdings` if they must be sent.
@@ -42,46 +42,47 @@ struct HeartbeatExchange: Sendable {
         var heartbeat = Heartbeat(
             name: settings.name, node: identity?.node ?? NodeID(0), cluster: identity?.cluster ?? 0,
             incarnation: identity?.incarnation ?? 0, boot: identity?.boot ?? 0,
-            durable: session.reportedPosition(report.durable), address: settings.address,
+            durable: session.reportedPosition(report.durablePosition), address: settings.address,
             peerAddress: settings.peerAddress,
             zone: settings.zone, mapEpoch: report.map?.epoch ?? 0, backend: settings.backend, health: report.health,
             keys: report.statistics?.backend.keys ?? 0, bytesOnDisk: report.statistics?.backend.bytesOnDisk ?? 0,
-            leading: report.leading, version: settings.version, weight: settings.weight, level: ClusterLevel.newest,
+            leading: report.ledPartitions, version: settings.version, weight: settings.weight,
+            level: ClusterLevel.newest,
             wallMilliseconds: clock.wallMilliseconds(), policy: settings.policy)
         heartbeat.clusterName = settings.clusterName
         (heartbeat.controlAddress, heartbeat.settingsChecksum) = (settings.controlAddress, settings.settingsChecksum)
-        heartbeat.system = report.system
+        heartbeat.system = report.systemLeadership
         (heartbeat.dropped, heartbeat.leftBehind) = (report.map?.dropped?.map(\.id), report.leftBehind)
         if report.isServing { heartbeat.isServing = true }
         heartbeat.servedBoot = report.servedBoot
         heartbeat.launch = settings.launch
-        if report.fence > heartbeat.mapEpoch { heartbeat.pendingFence = report.fence }
+        if report.recoveryFence > heartbeat.mapEpoch { heartbeat.pendingFence = report.recoveryFence }
         let (conditions, corruption) = (report.storageHealth.conditions, report.storageHealth.corruption)
         heartbeat.conditions = conditions.isEmpty ? nil : conditions
         if report.isRolledBack {
             heartbeat.conditions = conditions + [NodeCondition(.rolledBack, "its data directory was rolled back")]
         }
         heartbeat.corruption = corruption == CorruptionReport() ? nil : corruption
-        if !report.failures.isEmpty { heartbeat.failures = report.failures }
-        if !report.following.isEmpty { heartbeat.following = report.following }
-        if !report.unstable.isEmpty { heartbeat.unstable = report.unstable }
-        if report.isLeaving { heartbeat.isStopping = true }
+        if !report.failedRequests.isEmpty { heartbeat.failures = report.failedRequests }
+        if !report.partitionsWithSilentLeader.isEmpty { heartbeat.following = report.partitionsWithSilentLeader }
+        if !report.unstablePeers.isEmpty { heartbeat.unstable = report.unstablePeers }
+        if report.isShuttingDown { heartbeat.isStopping = true }
         if [.full, .readOnly].contains(report.degradation?.code) { heartbeat.isFull = true }
         heartbeat.unflushed = report.statistics.map { UInt64($0.overlayEntries) }
         heartbeat.bytesReusable = report.statistics?.backend.bytesReusable
         heartbeat.bytesForMoves = report.statistics?.bytesForMoves
         heartbeat.mapChecksum = report.map.map(session.checksum)
-        heartbeat.setAside = session.setAside(now: now)
+        heartbeat.setAside = session.oldDataDirectories(now: now)
         if heartbeat.setAside != nil { heartbeat.health = report.health(oldData: heartbeat.setAside) }
-        if session.isTrafficDue(now: now) { heartbeat.traffic = report.traffic }
-        copies.describe(in: &heartbeat, hasLink: !report.connected.isEmpty)
+        if session.beginTrafficReportIfDue(now: now) { heartbeat.traffic = report.traffic }
+        copyGuard.setFlags(in: &heartbeat, hasLink: !report.connectedPeers.isEmpty)
         return heartbeat
     }
 
     /// Applies the controller's reply to the core. Call it on the core's event loop.
     func apply(_ reply: HeartbeatReply, to core: NodeCore) -> Step {
         let cluster = core.cluster
-        if copies.isCopy { return .ignored }
+        if copyGuard.isCopy { return .ignored }
         if reply.isRelay == true { return reply.cluster == cluster.identity.cluster ? .accepted : .ignored }
         // A node that was removed from the cluster can run a recovery of its own. That recovery must not stop this
         // node.
@@ -89,8 +90,8 @@ struct HeartbeatExchange: Sendable {
         // Once the cluster uses an embedded controller, a reply without a ballot comes from a separate controller that
         // runs on an old copy of its data directory, made before that controller was retired.
         guard reply.ballot != nil || cluster.map?.system == nil, trusts(reply, core) else { return .ignored }
-        if let ballot = reply.ballot { core.system.note(responder: ballot.node) }
-        core.peers.silent = reply.silent ?? []
+        if let ballot = reply.ballot { core.systemReplica.record(responder: ballot.node) }
+        core.peers.silentNodes = reply.silent ?? []
         // An operator's request to transfer leadership takes precedence over the backoff between transfers.
         if reply.isYielding == true { core.peers.resetBackoff() }
         if let fence = reply.fence {
@@ -98,7 +99,7 @@ struct HeartbeatExchange: Sendable {
             // The holdings are sent only once the fence is durable, which may take hours with a full disk. The
             // controller repeats its request until it has them.
             if cluster.isFenceDurable { session.scheduleHoldings() }
-            return .wait(Self.recoveryMilliseconds)
+            return .wait(Self.recoveryIntervalMilliseconds)
         }
         // A controller that is unaware of a recovery learns from the holdings why its maps are rejected.
         if let epoch = reply.mapEpoch, epoch < cluster.fence, let number = reply.controller {
@@ -106,13 +107,13 @@ struct HeartbeatExchange: Sendable {
         }
         switch reply.verdict {
         case .welcome:
-            session.welcomed()
-            copies.confirm()
+            session.recordControllerConfirmation()
+            copyGuard.confirm()
             // Clear a rejection only if the controller is up to date. A controller that lost its state, or runs on an
             // old copy, does not know why this node was rejected.
             if reply.mapEpoch.map({ $0 >= cluster.map?.epoch ?? 0 }) ?? true {
-                cluster.note(refusal: nil)
-                core.rollback.welcome()
+                cluster.setControllerRejection(reason: nil)
+                core.rollbackGuard.recordControllerConfirmation()
             }
             return .accepted
         case .refused:
@@ -120,15 +121,15 @@ struct HeartbeatExchange: Sendable {
                 core.recordDrop(of: reply.node, by: reply.ballot?.node, wasServing: true)
                 return .wait(reply.nextMilliseconds)
             }
-            if reply.isCopy == true { copies.rejectAsCopy() }
-            if cluster.refusal != reply.reason {
+            if reply.isCopy == true { copyGuard.rejectAsCopy() }
+            if cluster.rejectionReason != reply.reason {
                 if reply.isProvisional == true {
                     logger.notice(
                         "waiting for the controller to admit this node", metadata: ["reason": "\(reply.reason)"])
                 } else {
                     logger.error("the controller rejected this node", metadata: ["reason": "\(reply.reason)"])
                 }
-                cluster.note(refusal: reply.reason)
+                cluster.setControllerRejection(reason: reply.reason)
                 core.replicas.stepAll(.resign)
             }
             return .wait(reply.nextMilliseconds)
@@ -145,7 +146,7 @@ struct HeartbeatExchange: Sendable {
             core.adopt(identity)
             // Clear any rejection now, because this node may have to vote in the election of an embedded controller
             // before any controller can accept it.
-            if reply.ballot != nil { cluster.note(refusal: nil) }
+            if reply.ballot != nil { cluster.setControllerRejection(reason: nil) }
             return .newIdentity(identity)
         }
     }
@@ -155,13 +156,13 @@ struct HeartbeatExchange: Sendable {
     ///   than the recovery fence.
     func install(_ map: ClusterMap, in core: NodeCore) -> NodeIdentity? {
         guard map.epoch >= core.cluster.fence else { return nil }
-        core.system.prepare(for: map)
+        core.systemReplica.prepare(for: map)
         if core.cluster.adopt(map) {
             // Clear any rejection, because the recovery has already checked this node, and no embedded controller can
             // accept the node until the node has voted in its election.
-            if map.system != nil, map.epoch == core.cluster.fence { core.cluster.note(refusal: nil) }
+            if map.system != nil, map.epoch == core.cluster.fence { core.cluster.setControllerRejection(reason: nil) }
             core.replicas.install(map)
-            core.system.install(map)
+            core.systemReplica.install(map)
         }
         return core.cluster.identity
     }

@@ -5,7 +5,7 @@ import Synchronization
 /// such as a step in a partition move.
 final class HeartbeatTimer: Sendable {
     private struct State {
-        var sleeper: Task<Void, Never>?
+        var sleepTask: Task<Void, Never>?
         var isWakeRequested = false
     }
 
@@ -18,26 +18,26 @@ final class HeartbeatTimer: Sendable {
     func wakeEarly() {
         state.locked { state in
             state.isWakeRequested = true
-            state.sleeper?.cancel()
+            state.sleepTask?.cancel()
         }
     }
 
     /// Returns after this many milliseconds, or soon after `wakeEarly`.
     /// - Throws: `CancellationError` when the surrounding task is cancelled.
-    func rest(milliseconds: Int64) async throws {
+    func sleep(milliseconds: Int64) async throws {
         try await Task.sleep(for: .milliseconds(min(milliseconds, Self.minimumMilliseconds)))
-        let left = milliseconds - Self.minimumMilliseconds
-        let sleeper = state.locked { state -> Task<Void, Never>? in
-            guard left > 0, !state.isWakeRequested else { return nil }
+        let remaining = milliseconds - Self.minimumMilliseconds
+        let sleepTask = state.locked { state -> Task<Void, Never>? in
+            guard remaining > 0, !state.isWakeRequested else { return nil }
             // The error only signals cancellation, which needs no handling here.
-            let sleeper = Task { _ = try? await Task.sleep(for: .milliseconds(left)) }
-            state.sleeper = sleeper
-            return sleeper
+            let sleepTask = Task { _ = try? await Task.sleep(for: .milliseconds(remaining)) }
+            state.sleepTask = sleepTask
+            return sleepTask
         }
         await withTaskCancellationHandler {
-            await sleeper?.value
+            await sleepTask?.value
         } onCancel: {
-            sleeper?.cancel()
+            sleepTask?.cancel()
         }
         state.locked { $0 = State() }
         try Task.checkCancellation()

@@ -6,77 +6,83 @@ import KVStorage
 /// is larger, so the map is stored in parts. There are two sets of parts, and a header that names the current set. The
 /// header is written last, so a crash during a write leaves the previous map intact.
 extension NodeStorage {
-    private struct Head: Codable {
+    private struct MapHeader: Codable {
         var set: Int
         var parts: Int
         var bytes: Int
     }
 
-    static let headName = "map"
+    static let mapHeaderKey = "map"
     private static let partBytes = 512 << 10
 
-    static func name(_ set: Int, _ part: Int) -> String { "map_\(set)_\(part)" }
+    static func partKey(_ set: Int, _ part: Int) -> String { "map_\(set)_\(part)" }
 
     /// Stores the map, which becomes durable with the next commit. O(partitions).
     func saveMap(_ map: ClusterMap) throws {
-        let bytes = try Array(JSONEncoder.sorting.encode(map))
-        let old = try mapHead()
+        let bytes = try Array(JSONEncoder.sortedKeys.encode(map))
+        let old = try loadMapHeader()
         let set = old.map { 1 - $0.set } ?? 0
         var parts = 0
         for start in stride(from: 0, to: bytes.count, by: Self.partBytes) {
-            saveNodeMetadata(Self.name(set, parts), Array(bytes[start..<min(start + Self.partBytes, bytes.count)]))
+            saveNodeMetadata(Self.partKey(set, parts), Array(bytes[start..<min(start + Self.partBytes, bytes.count)]))
             parts += 1
         }
         saveNodeMetadata(
-            Self.headName, try Array(JSONEncoder.sorting.encode(Head(set: set, parts: parts, bytes: bytes.count))))
-        if let old { forgetParts(old) }
+            Self.mapHeaderKey,
+            try Array(JSONEncoder.sortedKeys.encode(MapHeader(set: set, parts: parts, bytes: bytes.count))))
+        if let old { deleteParts(old) }
     }
 
-    func forgetMap() {
+    func deleteMap() {
         do {
-            if let old = try mapHead() { forgetParts(old) }
+            if let old = try loadMapHeader() { deleteParts(old) }
         } catch {
             // Without a header the parts are never read; a later map overwrites them.
         }
-        saveNodeMetadata(Self.headName, nil)
+        saveNodeMetadata(Self.mapHeaderKey, nil)
     }
 
     /// Returns the most recently saved map; `nil` if there is none.
     /// - Throws: `.damaged` if the map is unreadable or has a different number of partitions, and the storage's errors.
     func savedMap(partitions: Int) throws -> ClusterMap? {
-        guard let head = try mapHead() else { return nil }
+        guard let header = try loadMapHeader() else { return nil }
         var bytes: [UInt8] = []
-        for part in 0..<head.parts { bytes += try node(Self.name(head.set, part)) ?? [] }
-        guard bytes.count == head.bytes else { throw Self.unreadable("\(bytes.count) bytes instead of \(head.bytes)") }
+        for part in 0..<header.parts { bytes += try node(Self.partKey(header.set, part)) ?? [] }
+        guard bytes.count == header.bytes else {
+            throw Self.corruptMapError("\(bytes.count) bytes instead of \(header.bytes)")
+        }
         let map: ClusterMap
         do {
             map = try JSONDecoder().decode(ClusterMap.self, from: Data(bytes))
         } catch {
-            throw Self.unreadable("\(error)")
+            throw Self.corruptMapError("\(error)")
         }
         guard map.partitions.count == partitions else {
-            throw Self.unreadable("it has \(map.partitions.count) partitions, but the configuration has \(partitions)")
+            throw Self.corruptMapError(
+                "it has \(map.partitions.count) partitions, but the configuration has \(partitions)")
         }
         return map
     }
 
-    private func mapHead() throws -> Head? {
-        guard let bytes = try node(Self.headName) else { return nil }
-        let head: Head
+    private func loadMapHeader() throws -> MapHeader? {
+        guard let bytes = try node(Self.mapHeaderKey) else { return nil }
+        let header: MapHeader
         do {
-            head = try JSONDecoder().decode(Head.self, from: Data(bytes))
+            header = try JSONDecoder().decode(MapHeader.self, from: Data(bytes))
         } catch {
-            throw Self.unreadable("\(error)")
+            throw Self.corruptMapError("\(error)")
         }
-        guard 0...1 ~= head.set, 0...1_024 ~= head.parts else { throw Self.unreadable("its header is invalid") }
-        return head
+        guard 0...1 ~= header.set, 0...1_024 ~= header.parts else {
+            throw Self.corruptMapError("its header is invalid")
+        }
+        return header
     }
 
-    private func forgetParts(_ head: Head) {
-        for part in 0..<head.parts { saveNodeMetadata(Self.name(head.set, part), nil) }
+    private func deleteParts(_ header: MapHeader) {
+        for part in 0..<header.parts { saveNodeMetadata(Self.partKey(header.set, part), nil) }
     }
 
-    private static func unreadable(_ cause: String) -> StorageError {
+    private static func corruptMapError(_ cause: String) -> StorageError {
         StorageError(
             .damaged, "the stored cluster map is corrupt; restore the data directory, or \(StorageError.rebuildAdvice)",
             cause: cause)

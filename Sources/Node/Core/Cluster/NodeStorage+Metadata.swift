@@ -12,7 +12,7 @@ extension NodeStorage {
     func boot(_ settings: NodeSettings, newIncarnation: UInt64) throws -> ClusterState.Stored {
         try checkMetadata(partitions: settings.partitions)
         var identity =
-            try decoded(NodeIdentity.self, ClusterState.identityName)
+            try loadMetadata(NodeIdentity.self, ClusterState.identityMetadataKey)
             ?? NodeIdentity(cluster: 0, node: NodeID(0), name: settings.name, incarnation: newIncarnation, boot: 0)
         guard identity.name == settings.name else {
             throw StorageError(
@@ -23,19 +23,19 @@ extension NodeStorage {
         identity.boot += 1
         var stored = ClusterState.Stored(
             identity: identity, map: try savedMap(partitions: settings.partitions),
-            fence: try decoded(UInt64.self, ClusterState.fenceName) ?? 0)
-        stored.leftBehind = try decoded(LeftBehind.self, ClusterState.leftBehindName)
-        stored.service = try decoded(ClusterState.Service.self, ClusterState.serviceName)
-        stored.peerMarks = try decoded([JournalMark].self, PeerMarks.name) ?? []
-        stored.history = try decoded(JournalHistory.self, RollbackGuard.historyName) ?? JournalHistory()
+            fence: try loadMetadata(UInt64.self, ClusterState.fenceMetadataKey) ?? 0)
+        stored.leftBehind = try loadMetadata(LeftBehind.self, ClusterState.leftBehindMetadataKey)
+        stored.lastServed = try loadMetadata(ClusterState.LastServed.self, ClusterState.lastServedMetadataKey)
+        stored.peerMarks = try loadMetadata([JournalMark].self, PeerMarks.metadataName) ?? []
+        stored.history = try loadMetadata(JournalHistory.self, RollbackGuard.historyName) ?? JournalHistory()
         stored.history.recordStart(boot: identity.boot, nonce: newIncarnation, found: durable)
         stored.system = try SystemImage(from: self, isExpected: stored.map?.system != nil)
-        saveNodeMetadata(ClusterState.identityName, try Array(JSONEncoder.sorting.encode(identity)))
+        saveNodeMetadata(ClusterState.identityMetadataKey, try Array(JSONEncoder.sortedKeys.encode(identity)))
         commit()
         return stored
     }
 
-    private func decoded<Value: Decodable>(_ type: Value.Type, _ name: String) throws(StorageError) -> Value? {
+    private func loadMetadata<Value: Decodable>(_ type: Value.Type, _ name: String) throws(StorageError) -> Value? {
         guard let bytes = try node(name) else { return nil }
         do {
             return try JSONDecoder().decode(type, from: Data(bytes))
@@ -51,11 +51,11 @@ extension NodeStorage {
     /// Rejects data whose metadata is missing. Otherwise the node would mistake the data for a leftover and wipe it.
     /// - Throws: `.damaged`, and the backend's errors.
     func checkMetadata(partitions: Int) throws(StorageError) {
-        let hasIdentity = try node(ClusterState.identityName) != nil
-        let changed = Set(inconsistentPartitions)
+        let hasIdentity = try node(ClusterState.identityMetadataKey) != nil
+        let inconsistent = Set(inconsistentPartitions)
         for index in 0..<partitions {
             let store = PartitionStore(partition: PartitionID(UInt16(index)), storage: self)
-            let lacksState = store.hasLostState || store.state == .empty && changed.contains(store.partition)
+            let lacksState = store.hasLostState || store.state == .empty && inconsistent.contains(store.partition)
             guard lacksState || !hasIdentity && store.state != .empty else { continue }
             throw StorageError(
                 .damaged,

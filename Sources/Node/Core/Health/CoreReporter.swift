@@ -8,34 +8,41 @@ struct CoreReporter {
     private var statisticsFailure: StorageError?
 
     mutating func report(on core: NodeCore) -> CoreReport {
-        let (storage, cluster, all) = (core.context.storage, core.cluster, core.replicas.all)
-        let members = all.filter { $0.machine.isMember }
-        let statistics = statistics(core.context)
-        core.disk.monitor.noteReserves(missingBytes: statistics?.missingReserveBytes ?? 0)
+        let (storage, cluster, allReplicas) = (core.context.storage, core.cluster, core.replicas.all)
+        let members = allReplicas.filter { $0.machine.isMember }
+        let statistics = readStatistics(core.context)
+        core.disk.monitor.checkReserves(missingBytes: statistics?.missingReserveBytes ?? 0)
         // An idle node calls its backend only for statistics, so only that call can reveal an outage.
         let outage: StorageError? = statisticsFailure?.isTemporary == true ? statisticsFailure : nil
         // During an outage, a leader also fetches unreadable records from its peers. Those records are not reported as
         // corrupt.
-        let corrupt: Int = all.reduce(0) {
-            $0 + max($1.store.corrupt.keys.count, outage == nil ? $1.machine.corruptCount : 0)
+        let corruptRecordCount: Int = allReplicas.reduce(0) {
+            $0 + max($1.store.corruptKeys.keys.count, outage == nil ? $1.machine.corruptCount : 0)
         }
         return CoreReport(
-            identity: cluster.identity, map: cluster.map, fence: cluster.fence, durable: storage.durable,
+            identity: cluster.identity, map: cluster.map, recoveryFence: cluster.fence,
+            durablePosition: storage.durable,
             failure: storage.failure, degradation: storage.degradationBesidesHang ?? outage,
-            refusal: cluster.controllerRefusal, isRolledBack: cluster.isRolledBack,
+            rejectionReason: cluster.controllerRejection, isRolledBack: cluster.isRolledBack,
             statistics: statistics, overlayBytes: storage.overlayBytes,
-            corrupt: corrupt,
-            replacedCorrupt: all.reduce(0) { $0 + $1.store.replacedCorrupt },
+            corruptRecordCount: corruptRecordCount,
+            repairedRecordCount: allReplicas.reduce(0) { $0 + $1.store.repairedRecordCount },
             lastScrub: core.integrityChecker.lastScrub,
-            replicas: members.count, leaderless: members.count { $0.machine.leader == nil },
-            leading: members.compactMap { Self.leading($0, statistics, replicas: members.count) },
-            leaders: core.replicas.partitions.map(core.operations.leader), connected: core.peers.connected.sorted(),
-            isLeaving: core.shutdown.hasBegun, operations: core.operations.count, counters: Self.counters(core),
-            traffic: core.operations.traffic, storageHealth: Self.storageHealth(core), system: core.system.leading,
-            latency: storage.latency, backupScans: all.reduce(0) { $0 + $1.machine.activeBackups },
-            followUp: core.integrityChecker.followUp, leftBehind: cluster.leftBehind, servedBoot: cluster.servedBoot,
-            isServing: cluster.leftBehind?.wasServing ?? core.isServing, failures: core.operations.outcomes.report(),
-            unstable: core.peers.breaks.unstable(now: core.context.now), following: Self.following(members, core.peers))
+            replicaCount: members.count, leaderlessReplicaCount: members.count { $0.machine.leader == nil },
+            ledPartitions: members.compactMap { Self.leadershipReport($0, statistics, replicas: members.count) },
+            leaders: core.replicas.partitions.map(core.operations.leader),
+            connectedPeers: core.peers.connected.sorted(),
+            isShuttingDown: core.shutdown.hasBegun, pendingOperationCount: core.operations.count,
+            counters: Self.counters(core),
+            traffic: core.operations.traffic, storageHealth: Self.storageHealth(core),
+            systemLeadership: core.systemReplica.leadership,
+            latency: storage.latency, backupScanCount: allReplicas.reduce(0) { $0 + $1.machine.activeBackups },
+            quarantineFollowUp: core.integrityChecker.followUp, leftBehind: cluster.leftBehind,
+            servedBoot: cluster.lastServedBoot,
+            isServing: cluster.leftBehind?.wasServing ?? core.isServing,
+            failedRequests: core.operations.outcomeMonitor.report(),
+            unstablePeers: core.peers.flappingDetector.unstablePeers(now: core.context.now),
+            partitionsWithSilentLeader: Self.partitionsWithSilentLeader(members, core.peers))
     }
 
     /// Returns the node's map and replicas, for a recovery of the cluster.
@@ -51,16 +58,16 @@ struct CoreReporter {
             if isQuarantined { held.isQuarantined = true }
             return held
         }
-        if case let state = core.system.machine.state, state != .empty {
+        if case let state = core.systemReplica.machine.state, state != .empty {
             partitions.append(
                 Holdings.Partition(
                     partition: .system, membership: state.membership, ballot: state.promised.counter,
-                    hasRecords: core.system.machine.isMember))
+                    hasRecords: core.systemReplica.machine.isMember))
         }
         return Holdings(fence: core.cluster.fence, map: core.cluster.map, partitions: partitions)
     }
 
-    private mutating func statistics(_ context: CoreContext) -> StorageStatistics? {
+    private mutating func readStatistics(_ context: CoreContext) -> StorageStatistics? {
         guard context.storage.failure == nil else { return nil }
         do {
             let statistics = try context.storage.statistics()
@@ -76,7 +83,8 @@ struct CoreReporter {
         }
     }
 
-    private static func leading(_ replica: LocalReplica, _ statistics: StorageStatistics?, replicas: Int) -> Heartbeat
+    private static func leadershipReport(_ replica: LocalReplica, _ statistics: StorageStatistics?, replicas: Int)
+        -> Heartbeat
         .Leading?
     {
         guard let ballot = replica.leadingBallot else { return nil }
@@ -85,29 +93,29 @@ struct CoreReporter {
             synced: replica.machine.isSynced, lagging: replica.machine.lagging)
         if let walk = replica.machine.walk {
             leading.progress = Heartbeat.Progress(
-                passed: replica.store.walkCount.keys(behind: walk), walk: walk,
+                passed: replica.store.walkCount.keyCount(passedBy: walk), walk: walk,
                 nodeKeys: statistics?.backend.keys ?? 0, nodeBytes: statistics?.backend.bytesOnDisk ?? 0,
                 partitions: replicas)
         }
         return leading
     }
 
-    private static func following(_ replicas: [LocalReplica], _ peers: Peers) -> [PartitionID] {
-        let leaders: [NodeID] = peers.silent.filter(peers.connected.contains)
+    private static func partitionsWithSilentLeader(_ replicas: [LocalReplica], _ peers: Peers) -> [PartitionID] {
+        let leaders: [NodeID] = peers.silentNodes.filter(peers.connected.contains)
         return leaders.isEmpty
             ? [] : replicas.filter { $0.machine.leader.map(leaders.contains) == true }.map(\.partition)
     }
 
     private static func counters(_ core: NodeCore) -> CoreCounters {
         var counters = core.operations.counters
-        counters.machineMessages = core.inbox.received
-        counters.misplacedMessages = core.inbox.misplaced
-        counters.droppedWhileFull = core.inbox.dropped + core.replicas.droppedAcknowledgements
-        counters.scrubCorrupt = core.integrityChecker.corruptRecords
-        counters.scrubInconsistent = core.integrityChecker.quarantines
-        counters.turns = core.turns
-        counters.prefetchedReads = core.context.prefetcher.completedReads
-        counters.blockingReads = core.context.prefetcher.blockingReads
+        counters.replicationMessages = core.inbox.receivedCount
+        counters.misplacedMessages = core.inbox.misplacedCount
+        counters.droppedWhileFull = core.inbox.droppedCount + core.replicas.droppedAcknowledgements
+        counters.scrubCorruptRecords = core.integrityChecker.corruptRecordCount
+        counters.scrubInconsistentPartitions = core.integrityChecker.quarantineCount
+        counters.turns = core.turnCount
+        counters.prefetchedReads = core.context.prefetcher.completedReadCount
+        counters.blockingReads = core.context.prefetcher.blockingReadCount
         return counters
     }
 
@@ -118,7 +126,7 @@ struct CoreReporter {
             flushMilliseconds: core.context.storage.flushStallMilliseconds,
             isBufferFull: core.context.storage.isOverLimit,
             corruption: CorruptionReport(
-                quarantined: quarantined, quarantines: core.integrityChecker.quarantines,
+                quarantined: quarantined, quarantines: core.integrityChecker.quarantineCount,
                 mismatches: core.replicas.all.reduce(0) { $0 + $1.machine.mismatches }),
             isRebuilding: quarantined.contains {
                 core.operations.leader(of: $0).map(core.peers.connected.contains) == true

@@ -6,7 +6,7 @@ import Synchronization
 /// so a hung read blocks the code that would otherwise report the hang.
 final class CoreWatchdog: Sendable {
     private struct State {
-        var last: CoreReport?
+        var lastReport: CoreReport?
         var blockedSince: UInt64?
     }
 
@@ -20,14 +20,14 @@ final class CoreWatchdog: Sendable {
     /// The core's last report, updated with how long the core has been blocked; `nil` while the core responds.
     var blockedReport: CoreReport? {
         state.locked { state in
-            guard let since = state.blockedSince, var report = state.last else { return nil }
+            guard let since = state.blockedSince, var report = state.lastReport else { return nil }
             report.storageHealth.blockedMilliseconds = Clocks.monotonicMilliseconds() - since
-            report.leading = []
+            report.ledPartitions = []
             return report
         }
     }
 
-    func remember(_ report: CoreReport) { state.locked { $0.last = report } }
+    func recordReport(_ report: CoreReport) { state.locked { $0.lastReport = report } }
 
     /// Runs `body` on the core. Once the result is overdue, calls `whileBlocked` twice a second. Supports one caller at
     /// a time.

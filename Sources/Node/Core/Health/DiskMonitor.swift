@@ -12,9 +12,9 @@ final class DiskMonitor {
     private let probe: DiskProbe?
     private var stallDetector = JournalStallDetector()
     private var isDegradationLogged = false
-    private var isPoolFailureLogged = false
+    private var isReaderThreadFailureLogged = false
     /// When to log that a reserve is missing; `nil` if none is missing, and `.max` once the warning has been logged.
-    private var reserveDeadline: UInt64?
+    private var reserveWarningAt: UInt64?
 
     init(context: CoreContext, probe: DiskProbe?) {
         self.context = context
@@ -26,11 +26,11 @@ final class DiskMonitor {
     var syncMilliseconds: UInt64 { max(stallDetector.stalledMilliseconds, probe?.pendingMilliseconds ?? 0) }
     var isJournalStalled: Bool { stallDetector.stalledMilliseconds > 0 }
 
-    func noteReserves(missingBytes: UInt64) {
-        guard missingBytes > 0 else { return reserveDeadline = nil }
-        reserveDeadline = reserveDeadline ?? context.now + Self.reserveGraceMilliseconds
-        guard let deadline = reserveDeadline, context.now >= deadline else { return }
-        reserveDeadline = .max
+    func checkReserves(missingBytes: UInt64) {
+        guard missingBytes > 0 else { return reserveWarningAt = nil }
+        reserveWarningAt = reserveWarningAt ?? context.now + Self.reserveGraceMilliseconds
+        guard let deadline = reserveWarningAt, context.now >= deadline else { return }
+        reserveWarningAt = .max
         context.logger.warning(
             """
             the reserves for a full disk are incomplete: large writes in flight could then delay deletes; free disk \
@@ -40,12 +40,12 @@ final class DiskMonitor {
 
     /// Logs the first error of each degraded period. Later errors are not logged, because the storage retries several
     /// times a second.
-    func noteDegraded(_ error: StorageError) {
+    func logDegradation(_ error: StorageError) {
         if !isDegradationLogged { context.logger.warning("storage is degraded", metadata: ["error": "\(error)"]) }
         isDegradationLogged = true
     }
 
-    func noteRecovery() {
+    func logIfRecovered() {
         guard isDegradationLogged, storage.degradation == nil else { return }
         context.logger.notice("storage recovered")
         isDegradationLogged = false
@@ -53,9 +53,9 @@ final class DiskMonitor {
 
     /// Detects and logs stalls. They must be polled, because they produce no storage event.
     func tick() {
-        if let hang = storage.hang { noteDegraded(hang) }
-        if !isPoolFailureLogged, let error = context.prefetcher.failure {
-            isPoolFailureLogged = true
+        if let hang = storage.hang { logDegradation(hang) }
+        if !isReaderThreadFailureLogged, let error = context.prefetcher.failure {
+            isReaderThreadFailureLogged = true
             context.logger.error(
                 "failed to start reader threads: slow reads will block the event loop until the node is restarted",
                 metadata: ["error": "\(error)"])
@@ -65,11 +65,11 @@ final class DiskMonitor {
         switch stallDetector.check(appended: storage.appended, durable: storage.durable, now: context.now) {
         case nil:
             break
-        case .stalled:
+        case .began:
             context.logger.warning(
                 "journal sync stalled for more than a second: this node cannot acknowledge writes",
                 metadata: ["durable": "\(storage.durable)", "appended": "\(storage.appended)"])
-        case .over(let milliseconds):
+        case .ended(let milliseconds):
             context.logger.notice("journal sync resumed", metadata: ["stalled_ms": "\(milliseconds)"])
         }
     }

@@ -9,7 +9,7 @@ import Synchronization
 /// The probe bypasses the journal, because journal entries need free space and trigger backend flushes.
 final class DiskProbe: Sendable {
     private struct State {
-        var durable: UInt64 = 0
+        var durablePosition: UInt64 = 0
         var tickedAt: UInt64 = 0
         /// Milliseconds since the last sync started or the journal made progress.
         var elapsed: UInt64 = 0
@@ -46,15 +46,16 @@ final class DiskProbe: Sendable {
     /// times a second.
     /// - Parameter durable: the journal's durable position.
     func tick(durable: UInt64, now: UInt64) {
-        let isDue = state.locked { state in
+        let shouldSync = state.locked { state in
             state.elapsed =
-                durable == state.durable ? state.elapsed + min(now - state.tickedAt, Self.maximumGapMilliseconds) : 0
-            (state.durable, state.tickedAt) = (durable, now)
+                durable == state.durablePosition
+                ? state.elapsed + min(now - state.tickedAt, Self.maximumGapMilliseconds) : 0
+            (state.durablePosition, state.tickedAt) = (durable, now)
             guard !state.isSyncing, state.elapsed >= Self.intervalMilliseconds else { return false }
             (state.isSyncing, state.elapsed) = (true, 0)
             return true
         }
-        if isDue { queue.async { self.probe() } }
+        if shouldSync { queue.async { self.probe() } }
     }
 
     /// Runs one sync. An error is only logged: the journal decides at its next write whether the disk has failed.

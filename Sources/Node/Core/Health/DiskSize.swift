@@ -13,7 +13,7 @@ struct DiskSize {
     }
 
     /// Returns the disk's size and free space; `nil` if the size is unknown or the backend has no files.
-    func disk(_ metrics: BackendStatistics) -> Traffic.Disk? {
+    func usage(_ metrics: BackendStatistics) -> Traffic.Disk? {
         guard bytes > 0, metrics.bytesFree > 0 || metrics.bytesOnDisk > 0 else { return nil }
         return Traffic.Disk(size: bytes, free: metrics.bytesFree)
     }

@@ -12,13 +12,13 @@ final class DiskState {
     /// drop a notice.
     private static let noticeInterval: UInt64 = 250
     private static let noticeLifetime: UInt64 = 1_000
-    /// The size above which a write triggers a new measurement of free space, in units of `Reserves.standardUnit`. If
-    /// the disk has filled up since it was last measured, smaller writes still fit into the reserved space (the
+    /// The size above which a write triggers a new measurement of free space, in units of `Reserves.defaultUnitBytes`.
+    /// If the disk has filled up since it was last measured, smaller writes still fit into the reserved space (the
     /// ballast).
     private static let largeWriteUnits = 8
     /// How many pause notes may use the reserved space until the disks have free space again. A pause note is the
-    /// marker with which a restore pauses an application (`ReclaimNote.isPause`). The number is limited because any
-    /// client can send them.
+    /// marker with which a restore pauses an application (`ReclaimNote.isPauseMarker`). The number is limited because
+    /// any client can send them.
     static let maximumPauseNotes = 256
 
     let monitor: DiskMonitor
@@ -28,9 +28,9 @@ final class DiskState {
     private let peers: Peers
     /// When each peer last reported a full disk. A leader must not propose a write that too few replicas can store,
     /// because the write would stay unresolved, and its key would be unreadable until enough replicas can store it.
-    private var fullPeers: [NodeID: UInt64] = [:]
+    private var fullNoticeTimes: [NodeID: UInt64] = [:]
     /// The peers with a full disk that still had space for removals at their last notice.
-    private var peersTakingRemovals: Set<NodeID> = []
+    private var peersAcceptingRemovals: Set<NodeID> = []
     private var lastNotice: (sentAt: UInt64, takesRemovals: Bool)?
     private var allowance: WriteAllowance
     private var pauseNoteCount = 0
@@ -52,38 +52,42 @@ final class DiskState {
 
     // MARK: Peers
 
-    func noteFull(_ peer: NodeID) {
-        fullPeers[peer] = context.now
-        peersTakingRemovals.remove(peer)
+    func recordFullPeer(_ peer: NodeID) {
+        fullNoticeTimes[peer] = context.now
+        peersAcceptingRemovals.remove(peer)
     }
 
-    func noteTakesRemovals(_ peer: NodeID) { peersTakingRemovals.insert(peer) }
+    func recordPeerAcceptsRemovals(_ peer: NodeID) { peersAcceptingRemovals.insert(peer) }
 
-    var isAnyFull: Bool { rejectsWrites || fullPeers.values.contains { context.now < $0 + Self.noticeLifetime } }
+    var isAnyDiskFull: Bool {
+        rejectsWrites || fullNoticeTimes.values.contains { context.now < $0 + Self.noticeLifetime }
+    }
 
     /// Returns the nodes with a full disk: see `PartitionMachine.fullNodes`. If this node cannot even store deletes,
     /// the peers are omitted, because any peer is a better leader.
     func fullNodes() -> [NodeID] {
-        let own: [NodeID] = rejectsWrites ? [cluster.me] : []
-        guard !fullPeers.isEmpty, own.isEmpty || storage.isDiskLow, !storage.isStuck else { return own }
-        forgetOldNotices()
-        return own + fullPeers.keys.sorted()
+        let localNodeIfFull: [NodeID] = rejectsWrites ? [cluster.me] : []
+        guard !fullNoticeTimes.isEmpty, localNodeIfFull.isEmpty || storage.isDiskLow, !storage.isStuck else {
+            return localNodeIfFull
+        }
+        removeExpiredNotices()
+        return localNodeIfFull + fullNoticeTimes.keys.sorted()
     }
 
     /// Notifies the peers while the disk is full. Returns whether this node should transfer its leaderships.
-    func announce() -> Bool {
+    func announceIfFull() -> Bool {
         guard rejectsWrites else {
             lastNotice = nil
-            if pauseNoteCount > 0, !isAnyFull { pauseNoteCount = 0 }
+            if pauseNoteCount > 0, !isAnyDiskFull { pauseNoteCount = 0 }
             return storage.isStuck
         }
-        let takesRemovals = storage.spacePolicy(for: .max).takesRemovals(pendingTransactionBytes)
+        let takesRemovals = storage.spacePolicy(for: .max).acceptsRemoval(pendingTransactionBytes)
         if lastNotice.map({ context.now >= $0.sentAt + Self.noticeInterval || $0.takesRemovals != takesRemovals })
             ?? true
         {
             lastNotice = (context.now, takesRemovals)
-            peers.broadcast(.full)
-            if takesRemovals { peers.broadcast(.takesRemovals) }
+            peers.broadcast(.diskFull)
+            if takesRemovals { peers.broadcast(.acceptsRemovals) }
         }
         return true
     }
@@ -98,30 +102,36 @@ final class DiskState {
     ) -> SpacePolicy.Decision {
         let isReclaimNoteWrite = operation.storesOnlyReclaimNotes && supportsReclaimNotes && mayStoreReclaimNotes()
         var write = SpacePolicy.Write(
-            operation.freesSpace ? .deletes : isReclaimNoteWrite ? .notes : operation.isRemoval ? .removals : .values,
+            operation.freesSpace
+                ? .deletes : isReclaimNoteWrite ? .reclaimNotes : operation.isRemoval ? .removals : .values,
             bytes: operation.storedBytes)
         write.isBlockedByPeers =
-            !fullPeers.isEmpty && !isReclaimNoteWrite && !fullPeersAccept(operation)
-            && lacksSpace(in: membership(), ignoring: write.kind == .removals ? peersTakingRemovals : [])
+            !fullNoticeTimes.isEmpty && !isReclaimNoteWrite && !fullPeersAccept(operation)
+            && lacksQuorumWithSpace(in: membership(), ignoring: write.kind == .removals ? peersAcceptingRemovals : [])
         var policy = policy(for: write.bytes)
         if write.kind == .removals, rejectsWrites {
             policy.space = storage.freeSpace
             write.bytes += pendingTransactionBytes
         }
-        let isThrottled = policy.buffer != .below
-        if isThrottled { write.fitsAllowance = allowance.fits(operation, in: partition) } else { allowance.renew() }
+        let isThrottled = policy.writeBuffer != .belowLimit
+        if isThrottled {
+            write.fitsPartitionAllowance = allowance.fits(operation, in: partition)
+        } else {
+            allowance.reset()
+        }
         let decision = policy.decide(asLeader: write)
         if isThrottled, decision == .accept { allowance.charge(operation, in: partition) }
         return decision == .full ? admitAsPause(operation) : decision
     }
 
-    /// Admits a write to a full disk if it is a pause note (`ReclaimNote.isPause`) within `maximumPauseNotes`.
+    /// Admits a write to a full disk if it is a pause note (`ReclaimNote.isPauseMarker`) within `maximumPauseNotes`.
     /// Followers store it like any other `ReclaimNote`.
     private func admitAsPause(_ operation: Operation) -> SpacePolicy.Decision {
-        guard case .put(let key, let value, _, _) = operation, ReclaimNote.isPause(key, value), supportsReclaimNotes,
+        guard case .put(let key, let value, _, _) = operation, ReclaimNote.isPauseMarker(key, value),
+            supportsReclaimNotes,
             pauseNoteCount < Self.maximumPauseNotes
         else { return .full }
-        let decision = policy(for: value.count).decide(asLeader: SpacePolicy.Write(.notes, bytes: value.count))
+        let decision = policy(for: value.count).decide(asLeader: SpacePolicy.Write(.reclaimNotes, bytes: value.count))
         if decision == .accept { pauseNoteCount += 1 }
         return decision
     }
@@ -131,17 +141,17 @@ final class DiskState {
         guard let bytes = message.storedBytes else { return false }
         let decision = policy(for: bytes).decide(asFollower: bytes)
         // No flush will free enough space, so the leader and the operator must be notified.
-        if decision == .full, !storage.acceptsDeletesOnly { storage.noteNoSpace(for: bytes) }
+        if decision == .full, !storage.acceptsDeletesOnly { storage.recordOversizedWrite(of: bytes) }
         return decision != .accept
     }
 
     /// Whether the message populates a new replica and must wait for space. The controller only estimates a partition's
     /// size, and abandons a move that turns out not to fit.
-    func postponesMove(_ message: Message, membership: @autoclosure () -> Membership?) -> Bool {
+    func mustPostponeMove(_ message: Message, membership: @autoclosure () -> Membership?) -> Bool {
         switch message {
         case .copy, .copyAll:
-            return membership()?.withoutNewcomers([cluster.me]) != nil
-                && !storage.admitsMove(ofBytes: message.storedBytes ?? 0)
+            return membership()?.withoutAddedMembers([cluster.me]) != nil
+                && !storage.hasSpaceForMove(ofBytes: message.storedBytes ?? 0)
         default:
             return false
         }
@@ -164,7 +174,7 @@ final class DiskState {
     /// by an earlier leader. Until that value is committed, it blocks transactions on its keys and scans of its
     /// partition, and therefore the deletes that would free space. The value needs space only in the journal, because a
     /// flush that finds the disk full applies later deletes first.
-    func storesDespiteFullDisk(
+    func mustStoreDespiteFullDisk(
         for message: Message, in partition: PartitionID, membership: @autoclosure () -> Membership?
     )
         -> Bool
@@ -174,27 +184,29 @@ final class DiskState {
         guard rejectsWrites, !storage.isJournalBlocked, !monitor.isJournalStalled,
             let bytes = message.storedBytes, let membership = membership(), let policy = cluster.map?.unsizedPolicy
         else { return false }
-        forgetOldNotices()
-        let withSpace = membership.everyone.filter { peers.connected.contains($0) && fullPeers[$0] == nil }
+        removeExpiredNotices()
+        let withSpace = membership.everyone.filter { peers.connected.contains($0) && fullNoticeTimes[$0] == nil }
         guard !membership.isWriteQuorum(withSpace, policy: policy) else { return false }
         measureSpace()
         return storage.spacePolicy(for: .max)
-            .mayUseReserve(bytes: max(bytes, message.bytes) + pendingTransactionBytes(before: message, in: partition))
+            .mayUseReserve(
+                bytes: max(bytes, message.estimatedBytes) + pendingTransactionBytes(before: message, in: partition))
     }
 
     /// The journal space needed for the writes of all transactions in progress.
-    private var pendingTransactionBytes: Int { storage.unapplied.bytes { _, _ in true } }
+    private var pendingTransactionBytes: Int { storage.unappliedWrites.bytes { _, _ in true } }
 
     /// Returns the journal space needed for the writes of transactions in progress that take precedence over the
     /// message. If there is not enough space for all transactions, some must still finish, so that deletes in their
     /// partitions can free space for the other transactions.
     private func pendingTransactionBytes(before message: Message, in partition: PartitionID) -> Int {
-        guard case .accept(_, let record) = message, storage.unapplied.contains(record.version, in: partition) else {
-            return storage.unapplied.bytes { other, _ in other != partition }
+        guard case .accept(_, let record) = message, storage.unappliedWrites.contains(record.version, in: partition)
+        else {
+            return storage.unappliedWrites.bytes { other, _ in other != partition }
         }
         // The message belongs to a transaction in progress. Only the transactions that this node leads take precedence,
         // because a leader cannot drop its own writes.
-        return storage.unapplied.bytes { _, leader in leader == cluster.me }
+        return storage.unappliedWrites.bytes { _, leader in leader == cluster.me }
     }
 
     private func measureSpace() {
@@ -202,7 +214,9 @@ final class DiskState {
         if monitor.syncMilliseconds < 100, !context.prefetcher.isSlow { storage.measureFreeSpace() }
     }
 
-    private func forgetOldNotices() { fullPeers = fullPeers.filter { context.now < $0.value + Self.noticeLifetime } }
+    private func removeExpiredNotices() {
+        fullNoticeTimes = fullNoticeTimes.filter { context.now < $0.value + Self.noticeLifetime }
+    }
 
     /// Whether peers with a full disk still store the operation. Older releases drop every transaction on a full disk,
     /// which would leave the transaction unresolved and its keys locked.
@@ -213,14 +227,14 @@ final class DiskState {
 
     /// Whether the full disks of peers prevent a value from reaching a write quorum.
     /// - Parameter accepting: full peers that would store the value anyway.
-    func lacksSpace(in membership: Membership, ignoring accepting: Set<NodeID> = []) -> Bool {
-        forgetOldNotices()
+    func lacksQuorumWithSpace(in membership: Membership, ignoring accepting: Set<NodeID> = []) -> Bool {
+        removeExpiredNotices()
         guard let policy = cluster.map?.unsizedPolicy else { return false }
         let reachable = membership.everyone.filter { $0 == cluster.me || peers.connected.contains($0) }
         // If there is no quorum even with the full peers, the client should get a quorum error rather than a disk-full
         // error.
         return membership.isWriteQuorum(reachable, policy: policy)
             && !membership.isWriteQuorum(
-                reachable.filter { fullPeers[$0] == nil || accepting.contains($0) }, policy: policy)
+                reachable.filter { fullNoticeTimes[$0] == nil || accepting.contains($0) }, policy: policy)
     }
 }

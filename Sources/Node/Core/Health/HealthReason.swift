@@ -11,7 +11,7 @@ struct HealthReason: Hashable, Sendable {
     }
     init(_ condition: NodeCondition) { self.init(condition.code.rawValue, condition.message) }
 
-    static func of(failure: StorageError?, degradation: StorageError?) -> [HealthReason] {
+    static func reasons(failure: StorageError?, degradation: StorageError?) -> [HealthReason] {
         [
             failure.map { HealthReason("storage_failed", "storage failed: \($0.description)") },
             degradation.map { HealthReason("storage_degraded", "storage is degraded: \($0.description)") },
@@ -21,27 +21,28 @@ struct HealthReason: Hashable, Sendable {
 
 extension CoreReport {
     var storageReasons: [HealthReason] {
-        var reasons = HealthReason.of(failure: failure, degradation: degradation)
+        var reasons = HealthReason.reasons(failure: failure, degradation: degradation)
         reasons += storageHealth.conditions.map(HealthReason.init)
-        if corrupt > 0 {
-            let records = corrupt == 1 ? "1 corrupt record is" : "\(corrupt) corrupt records are"
+        if corruptRecordCount > 0 {
+            let records = corruptRecordCount == 1 ? "1 corrupt record is" : "\(corruptRecordCount) corrupt records are"
             reasons.append(
                 HealthReason(
                     "records_corrupt",
                     "\(records) awaiting repair from another replica; if this persists, check the disk"))
         }
-        return reasons + followUpReasons
+        return reasons + quarantineFollowUpReasons
     }
 
-    private var followUpReasons: [HealthReason] {
+    /// The reasons for the replicas that are being checked or rebuilt after corruption was found on this node.
+    private var quarantineFollowUpReasons: [HealthReason] {
         func replicas(_ count: Int) -> String { count == 1 ? "1 replica" : "\(count) replicas" }
         var reasons: [HealthReason] = []
-        if case let count = followUp.checking.count, count > 0 {
+        if case let count = quarantineFollowUp.checking.count, count > 0 {
             reasons.append(
                 HealthReason(
                     "replicas_checking", "checking \(replicas(count)) because others were corrupt: check the disk"))
         }
-        if case let count = followUp.rebuilding.count, count > 0 {
+        if case let count = quarantineFollowUp.rebuilding.count, count > 0 {
             reasons.append(HealthReason("replicas_rebuilding", "rebuilding \(replicas(count)) after corruption"))
         }
         return reasons
@@ -70,9 +71,9 @@ extension Heartbeat.Health {
     /// data is lost, other nodes take over leadership, and re-replicating could fill disks that are also nearly full.
     /// The same applies while another process locks the backend.
     init(failure: StorageError?, degradation: StorageError?) {
-        let isLimit = [nil, .full, .readOnly, .inUse].contains(degradation?.code)
+        let isTolerable = [nil, .full, .readOnly, .inUse].contains(degradation?.code)
         self.init(
-            ok: failure == nil && isLimit,
-            reasons: HealthReason.of(failure: failure, degradation: degradation).map(\.message))
+            ok: failure == nil && isTolerable,
+            reasons: HealthReason.reasons(failure: failure, degradation: degradation).map(\.message))
     }
 }

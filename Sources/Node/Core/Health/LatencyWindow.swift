@@ -5,10 +5,10 @@ import KVStorage
 /// five seconds.
 struct LatencyWindow {
     private static let stepMilliseconds: UInt64 = 5_000
-    private static let steps: UInt64 = 12
+    private static let stepsPerWindow: UInt64 = 12
 
     private var start: (at: UInt64, backend: BackendLabel)?
-    /// The totals at each step: at most `steps + 1` samples, oldest first.
+    /// The totals at each step: at most `stepsPerWindow + 1` samples, oldest first.
     private var samples: [(step: UInt64, totals: StorageLatency)] = []
     private var summary: LatencyReport?
 
@@ -24,7 +24,7 @@ struct LatencyWindow {
         let step = (now - start.at) / Self.stepMilliseconds
         guard let newest = samples.last, step > newest.step else { return summary }
         // After a long gap between calls, the window extends back to the last sample before the gap.
-        samples.removeAll { $0.step + Self.steps < step && $0.step != newest.step }
+        samples.removeAll { $0.step + Self.stepsPerWindow < step && $0.step != newest.step }
         let oldest = samples.first ?? newest
         samples.append((step, totals))
         var report = LatencyReport(milliseconds: (step - oldest.step) * Self.stepMilliseconds)

@@ -19,7 +19,7 @@ final class OutcomeMonitor {
     /// While commits are faster than this, a queue for one key is attributed to contention between its clients.
     private static let fastCommitMilliseconds: UInt64 = 1_000
     /// While commits are slower than this, a full queue is not attributed to load.
-    private static let stalledCommit: UInt64 = 5_000
+    private static let stalledCommitMilliseconds: UInt64 = 5_000
 
     private let context: CoreContext
     private let cluster: ClusterState
@@ -27,7 +27,7 @@ final class OutcomeMonitor {
     private let replicas: Replicas
     private var log = FailureLog()
     /// The number of pending writes of each key, while operations are timing out.
-    private var writers: [Key: Int] = [:]
+    private var pendingWriteCounts: [Key: Int] = [:]
 
     init(context: CoreContext, cluster: ClusterState, peers: Peers, replicas: Replicas) {
         self.context = context
@@ -40,35 +40,36 @@ final class OutcomeMonitor {
 
     /// Counts the pending writes of each key, to detect contention. Call this method before failing overdue operations,
     /// and pass all pending operations of the affected partitions. Call it again afterwards with an empty sequence.
-    func note(competing operations: some Sequence<PendingOperation>) {
-        writers = [:]
+    func countPendingWrites(in operations: some Sequence<PendingOperation>) {
+        pendingWriteCounts = [:]
         for pending in operations where pending.operation.isWrite {
-            for key in Set(pending.operation.keys) { writers[key, default: 0] += 1 }
+            for key in Set(pending.operation.keys) { pendingWriteCounts[key, default: 0] += 1 }
         }
     }
 
     /// Records an operation that was rejected, or whose outcome is unknown.
     /// - Parameter responder: the node that the outcome came from; `nil` if this node stopped waiting.
-    func note(failed pending: PendingOperation, _ outcome: Outcome, from responder: NodeID?) {
+    func recordFailure(of pending: PendingOperation, _ outcome: Outcome, from responder: NodeID?) {
         // Operations with this origin are deletes of expired keys, or barriers for listings and backups. All of them
         // are retried.
-        if case .listing = pending.origin { return }
+        if case .internalRead = pending.origin { return }
         if context.now >= pending.deadline, hasShortTimeout(pending) { return }
         guard let blame = blame(for: pending, outcome, from: responder) else { return }
         record(blame, isWrite: pending.operation.isWrite, in: pending.partition, begunAt: pending.begunAt)
     }
 
     /// Records a partition that a listing has omitted after all its attempts failed.
-    func note(unlisted partition: PartitionID, leader: NodeID?, begunAt: UInt64) {
+    func recordListingFailure(in partition: PartitionID, leader: NodeID?, begunAt: UInt64) {
         let blame: Blame =
-            leader.map { $0 == cluster.me ? awaited(in: partition) : (.link, [$0]) } ?? missingLeader(of: partition)
+            leader.map { $0 == cluster.me ? blameAwaitedReplicas(in: partition) : (.link, [$0]) }
+            ?? blameMissingLeader(of: partition)
         record(blame, isWrite: false, in: partition, begunAt: min(begunAt, context.now))
     }
 
     /// Records a command that a Redis listener has stopped waiting for.
-    func note(timedOut partition: PartitionID, leader: NodeID?, isWrite: Bool, after duration: UInt64) {
+    func recordCommandTimeout(in partition: PartitionID, leader: NodeID?, isWrite: Bool, after duration: UInt64) {
         guard duration >= Self.minimumCommandTimeout else { return }
-        let blame: Blame = leader.map { (.application, [$0]) } ?? missingLeader(of: partition)
+        let blame: Blame = leader.map { (.application, [$0]) } ?? blameMissingLeader(of: partition)
         record(blame, isWrite: isWrite, in: partition, begunAt: context.now - min(duration, context.now))
     }
 
@@ -78,59 +79,62 @@ final class OutcomeMonitor {
     func checkCommits(in partition: PartitionID) {
         guard commitDelay(in: partition) >= Self.minimumCommandTimeout / 2 else { return }
         record(
-            (.slowCommit, replicas[partition]?.machine.awaited ?? []), isWrite: true, in: partition,
+            (.slowCommit, replicas[partition]?.machine.awaitedMembers ?? []), isWrite: true, in: partition,
             begunAt: context.now)
     }
 
     private func record(_ blame: Blame, isWrite: Bool, in partition: PartitionID, begunAt: UInt64) {
         for node in blame.nodes {
             let cause: FailedRequests.Cause = blame.cause == .replica && node == cluster.me ? .storage : blame.cause
-            let source = FailureLog.Source(isWrite: isWrite, cause: cause, node: node)
+            let source = FailureLog.SeriesKey(isWrite: isWrite, cause: cause, node: node)
             log.record(source, in: partition, begunAt: begunAt, now: context.now)
         }
     }
 
     private func hasShortTimeout(_ pending: PendingOperation) -> Bool {
-        let transfer = UInt64(pending.operation.storedBytes / Operation.slowestBytesPerMillisecond)
-        return pending.deadline < pending.begunAt + max(Self.minimumTimeout, transfer)
+        let transferTime = UInt64(pending.operation.storedBytes / Operation.minimumBytesPerMillisecond)
+        return pending.deadline < pending.begunAt + max(Self.minimumTimeout, transferTime)
     }
 
     private func blame(for pending: PendingOperation, _ outcome: Outcome, from responder: NodeID?) -> Blame? {
         let partition: PartitionID = pending.partition
         let isRemote: Bool = responder != nil && responder != cluster.me
         switch outcome {
-        case .refused(.tooLarge):
+        case .rejected(.tooLarge):
             return nil
-        case .refused(.notLeader), .refused(.electing), .refused(.noQuorum):
+        case .rejected(.notLeader), .rejected(.electing), .rejected(.noQuorum):
             // If another node sent the operation here because it took this node for the leader, that node retries it.
-            return pending.origin.isForLeader ? nil : missingLeader(of: partition)
-        case .refused(.overloaded):
+            return pending.origin.assumesLocalLeader ? nil : blameMissingLeader(of: partition)
+        case .rejected(.overloaded):
             guard !isRemote else { return nil }
             if context.storage.isStuck { return (.storage, [cluster.me]) }
-            return commitDelay(in: partition) >= Self.stalledCommit ? awaited(in: partition) : nil
-        case .refused(.full), .refused(.failed):
+            return commitDelay(in: partition) >= Self.stalledCommitMilliseconds
+                ? blameAwaitedReplicas(in: partition) : nil
+        case .rejected(.full), .rejected(.failed):
             return (.storage, [responder ?? cluster.me])
         default:
             break
         }
         switch pending.stage {
         case .waiting:
-            return missingLeader(of: partition)
+            return blameMissingLeader(of: partition)
         case .prefetching:
             return (.storage, [cluster.me])
         case .forwarded(let node):
-            guard isRemote, !peers.silent.contains(node) else { return (.link, [node]) }
+            guard isRemote, !peers.silentNodes.contains(node) else { return (.link, [node]) }
             // The leader normally counts the failure. But if this node first had to search for the leader, the
             // remaining timeout may have been too short for the leader to count it.
-            return pending.waitingSince != nil || pending.lastRefusal != .timeout ? missingLeader(of: partition) : nil
-        case .atMachine:
-            return isContended(pending) ? nil : awaited(in: partition)
+            return pending.waitingSince != nil || pending.lastRejection != .timeout
+                ? blameMissingLeader(of: partition) : nil
+        case .inStateMachine:
+            return isContended(pending) ? nil : blameAwaitedReplicas(in: partition)
         }
     }
 
+    /// Whether the operation was delayed by other writes to its keys, in a partition that commits quickly.
     private func isContended(_ pending: PendingOperation) -> Bool {
-        let own: Int = pending.operation.isWrite ? 1 : 0
-        return pending.operation.keys.contains { writers[$0, default: 0] > own }
+        let ownWriteCount: Int = pending.operation.isWrite ? 1 : 0
+        return pending.operation.keys.contains { pendingWriteCounts[$0, default: 0] > ownWriteCount }
             && replicas[pending.partition]?.machine.isSynced == true
             && commitDelay(in: pending.partition) < Self.fastCommitMilliseconds
     }
@@ -139,14 +143,15 @@ final class OutcomeMonitor {
         replicas[partition]?.machine.commitDelay(now: context.now) ?? 0
     }
 
-    private func awaited(in partition: PartitionID) -> Blame {
-        let nodes: [NodeID] = replicas[partition]?.machine.awaited ?? []
-        return nodes.isEmpty ? missingLeader(of: partition) : (.replica, nodes)
+    /// Blames the replicas whose responses the leader is waiting for. If there are none, blames a missing leader.
+    private func blameAwaitedReplicas(in partition: PartitionID) -> Blame {
+        let nodes: [NodeID] = replicas[partition]?.machine.awaitedMembers ?? []
+        return nodes.isEmpty ? blameMissingLeader(of: partition) : (.replica, nodes)
     }
 
     /// Attributes a failure to a missing leader. Blames the replicas to which this node has no link, or all replicas if
     /// it has a link to each of them.
-    private func missingLeader(of partition: PartitionID) -> Blame {
+    private func blameMissingLeader(of partition: PartitionID) -> Blame {
         let members: [NodeID] = cluster.map?.partitions[Int(partition.rawValue)].everyone ?? []
         let unlinked: [NodeID] = members.filter { $0 != cluster.me && !peers.connected.contains($0) }
         return (.leader, unlinked.isEmpty ? members : unlinked)

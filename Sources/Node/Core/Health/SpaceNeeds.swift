@@ -15,6 +15,8 @@ extension Operation {
 
     private static func storedBytes(of operations: [Operation]) -> Int { operations.reduce(0) { $0 + $1.storedBytes } }
 
+    /// Whether the operation is a transaction whose puts only rewrite records to remove data from them, so that a full
+    /// disk may accept it.
     var isRemoval: Bool { if case .transaction(let transaction) = self { transaction.isRemoval } else { false } }
 
     /// Whether the operation is a transaction that stores nothing but `ReclaimNote`s: small records that list data to

@@ -5,7 +5,7 @@ import KVProtocols
 struct StorageHealth: Sendable {
     /// The duration after which a sync is reported as hung. A busy disk can take seconds for a sync.
     static let stallMilliseconds: UInt64 = 5_000
-    private static let maximumListed = 8
+    private static let maximumListedPartitions = 8
 
     /// How long the journal or the disk probe has been waiting for a sync.
     var syncMilliseconds: UInt64 = 0
@@ -51,8 +51,9 @@ struct StorageHealth: Sendable {
 
     private var quarantineMessage: String {
         let count = corruption.quarantined.count
-        var list = corruption.quarantined.sorted().prefix(Self.maximumListed).map(\.description).joined(separator: ", ")
-        if count > Self.maximumListed { list += " and \(count - Self.maximumListed) more" }
+        var list = corruption.quarantined.sorted().prefix(Self.maximumListedPartitions).map(\.description).joined(
+            separator: ", ")
+        if count > Self.maximumListedPartitions { list += " and \(count - Self.maximumListedPartitions) more" }
         return "corrupt \(count == 1 ? "replica of partition" : "replicas of partitions") \(list) quarantined"
             + (isRebuilding
                 ? " until rebuilt from peers: check the disk"

@@ -7,11 +7,11 @@ import KVReplication
 /// writes.
 struct WriteAllowance {
     /// The approximate memory use of a record with a long key, excluding its value.
-    private static let recordBytes: Int = 512
+    private static let recordOverheadBytes: Int = 512
     private static let smallWriteBytes: Int = 4 << 10
 
     private let bytesPerPartition: Int
-    private var used: [PartitionID: Int] = [:]
+    private var usedBytes: [PartitionID: Int] = [:]
 
     /// Divides half of `bufferLimit` among the partitions. With the extra 25% for small writes, the allowances total
     /// 5/8 of the limit, so the buffer stays below the size at which followers drop records.
@@ -20,17 +20,17 @@ struct WriteAllowance {
     func fits(_ operation: Operation, in partition: PartitionID) -> Bool {
         let bytes = Self.bytes(of: operation)
         let extra: Int = bytes <= Self.smallWriteBytes ? bytesPerPartition / 4 : 0
-        return used[partition, default: 0] + bytes <= bytesPerPartition + extra
+        return usedBytes[partition, default: 0] + bytes <= bytesPerPartition + extra
     }
 
     mutating func charge(_ operation: Operation, in partition: PartitionID) {
-        used[partition, default: 0] += Self.bytes(of: operation)
+        usedBytes[partition, default: 0] += Self.bytes(of: operation)
     }
 
     private static func bytes(of operation: Operation) -> Int {
-        operation.storedBytes + operation.keys.count * recordBytes
+        operation.storedBytes + operation.keys.count * recordOverheadBytes
     }
 
     /// Resets all allowances. Call it while the buffer is below its limit.
-    mutating func renew() { if !used.isEmpty { used = [:] } }
+    mutating func reset() { if !usedBytes.isEmpty { usedBytes = [:] } }
 }

@@ -17,7 +17,7 @@ enum CoreCommand: Sendable {
     /// they never will be.
     case whenDurable(completion: @Sendable (Bool) -> Void)
     /// The node is shutting down: cancels all current and future waits for durability.
-    case stopWaiting
+    case cancelDurabilityWaits
     /// Discards the given node as the cached leader of these partitions, because it did not respond or does not lead
     /// them.
     case invalidateLeader(NodeID, [PartitionID])
@@ -27,10 +27,10 @@ enum CoreCommand: Sendable {
     case perform(@Sendable (NodeCore?) -> Void)
     /// Starts a graceful shutdown by transferring leadership. `completion` is called when other nodes have taken over,
     /// or after a timeout of a few seconds.
-    case leave(completion: @Sendable () -> Void)
+    case transferLeadership(completion: @Sendable () -> Void)
     /// Rejects all further operations. `completion` is called when the operations in progress have finished and the
     /// peers have been notified.
-    case finish(completion: @Sendable () -> Void)
+    case drainOperations(completion: @Sendable () -> Void)
     case stop(completion: @Sendable (StorageError?) -> Void)
 }
 
@@ -38,42 +38,50 @@ enum CoreCommand: Sendable {
 struct CoreReport: Sendable {
     var identity: NodeIdentity?
     var map: ClusterMap?
-    var fence: UInt64
-    var durable: UInt64
+    /// The lowest epoch that the node accepts after a cluster recovery.
+    var recoveryFence: UInt64
+    var durablePosition: UInt64
     var failure: StorageError?
     var degradation: StorageError?
-    var refusal: String?
+    /// Why the controller rejected this node, if it did.
+    var rejectionReason: String?
+    /// Whether the node's data directory was found to be rolled back to an older state.
     var isRolledBack = false
     var statistics: StorageStatistics?
+    /// The size of the write buffer: the writes that have not been flushed to the backend.
     var overlayBytes: Int
     /// The number of corrupt records that await repair.
-    var corrupt: Int
-    var replacedCorrupt: UInt64
+    var corruptRecordCount: Int
+    var repairedRecordCount: UInt64
     var lastScrub: ScrubPass?
-    var replicas: Int
-    var leaderless: Int
-    var leading: [Heartbeat.Leading]
+    var replicaCount: Int
+    var leaderlessReplicaCount: Int
+    var ledPartitions: [Heartbeat.Leading]
     /// The leader of each partition as far as this node knows, indexed by partition ID.
     var leaders: [NodeID?]
-    var connected: [NodeID]
+    var connectedPeers: [NodeID]
     /// Whether the node is shutting down and transferring its leaderships.
-    var isLeaving: Bool
-    var operations: Int
+    var isShuttingDown: Bool
+    var pendingOperationCount: Int
     var counters: CoreCounters
     var traffic: Traffic
     var storageHealth: StorageHealth
-    var system: Heartbeat.Leading?
+    /// Set while this node leads the system partition.
+    var systemLeadership: Heartbeat.Leading?
     var latency = StorageLatency()
-    var backupScans = 0
-    var followUp = QuarantineFollowUp()
+    var backupScanCount = 0
+    var quarantineFollowUp = QuarantineFollowUp()
+    /// The evidence that a cluster recovery has dropped this node, if any.
     var leftBehind: LeftBehind?
+    /// The last boot in which one of the node's partitions had a leader.
     var servedBoot: UInt64?
     /// Whether the node and its peers can commit writes to a partition, or could when a recovery dropped the node.
     var isServing = false
-    var failures: [FailedRequests] = []
-    var unstable: [NodeID] = []
+    var failedRequests: [FailedRequests] = []
+    /// The peers whose link to this node disconnects repeatedly.
+    var unstablePeers: [NodeID] = []
     /// The partitions in which this node follows a leader that the controller lists in `HeartbeatReply.silent`.
-    var following: [PartitionID] = []
+    var partitionsWithSilentLeader: [PartitionID] = []
 }
 
 /// Counters since the start of the process.
@@ -81,15 +89,17 @@ struct CoreCounters: Sendable {
     var reads: UInt64 = 0
     var writes: UInt64 = 0
     var forwarded: UInt64 = 0
-    var refused: UInt64 = 0
-    var unknown: UInt64 = 0
-    var machineMessages: UInt64 = 0
+    var rejected: UInt64 = 0
+    var unknownOutcomes: UInt64 = 0
+    var replicationMessages: UInt64 = 0
+    /// Replication messages dropped because the disk was full or too slow.
     var droppedWhileFull: UInt64 = 0
+    /// Peer messages dropped because their keys belong to another partition.
     var misplacedMessages: UInt64 = 0
     /// Corrupt records that the scrub or a listing found, and for which no newer record was known.
-    var scrubCorrupt: UInt64 = 0
+    var scrubCorruptRecords: UInt64 = 0
     /// Partitions in which the scrub found that records were missing, or that purged records had reappeared.
-    var scrubInconsistent: UInt64 = 0
+    var scrubInconsistentPartitions: UInt64 = 0
     var turns: UInt64 = 0
     var prefetchedReads: UInt64 = 0
     var blockingReads: UInt64 = 0

@@ -12,7 +12,7 @@ final class CoreContext {
     /// The monotonic time, in milliseconds.
     private(set) var now: UInt64 = 0
     /// The wall-clock time, in milliseconds since 1970.
-    private(set) var wall: UInt64 = 0
+    private(set) var wallTime: UInt64 = 0
 
     init(settings: NodeSettings, storage: NodeStorage, logger: Logger, clock: NodeClock) {
         self.settings = settings
@@ -23,5 +23,5 @@ final class CoreContext {
         beginTurn()
     }
 
-    func beginTurn() { (now, wall) = (clock.monotonicMilliseconds(), clock.wallMilliseconds()) }
+    func beginTurn() { (now, wallTime) = (clock.monotonicMilliseconds(), clock.wallMilliseconds()) }
 }

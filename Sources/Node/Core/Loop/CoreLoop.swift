@@ -15,11 +15,11 @@ import NIOCore
 /// `@unchecked Sendable`: the mutable properties are accessed only on `loop`'s thread.
 final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     private static let workBetweenPauses: TimeAmount = .milliseconds(20)
-    private static let pauseLength: TimeAmount = .microseconds(100)
+    private static let pauseDuration: TimeAmount = .microseconds(100)
     /// The loop counts as idle if a newly queued task starts within this time, because then no other work was queued
     /// before the task.
-    private static let idleDelay: TimeAmount = .microseconds(10)
-    private static let idleAttempts: Int = 64
+    private static let idleThreshold: TimeAmount = .microseconds(10)
+    private static let maximumIdleChecks: Int = 64
 
     private let loop: any EventLoop
     private let mailbox: Mailbox
@@ -48,7 +48,7 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         let factory = CoreFactory(make)
         loop.execute { [self] in
             core = factory.make()
-            turn()
+            runTurn()
         }
     }
 
@@ -57,11 +57,11 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     @discardableResult
     func put(_ command: CoreCommand) -> Bool {
         let (isAccepted, needsWakeUp) = mailbox.put(command)
-        if needsWakeUp { loop.execute { [self] in turn() } }
+        if needsWakeUp { loop.execute { [self] in runTurn() } }
         return isAccepted
     }
 
-    private func turn() {
+    private func runTurn() {
         guard let core, !core.isStopped, !isPaused else { return }
         guard workSincePause < Self.workBetweenPauses else { return pause() }
         let began: NIODeadline = loop.now
@@ -77,7 +77,7 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     /// peers' heartbeats for as long as they are busy.
     private func pause() {
         (isPaused, workSincePause) = (true, .zero)
-        resumeWhenIdle(attempts: Self.idleAttempts)
+        resumeWhenIdle(attempts: Self.maximumIdleChecks)
     }
 
     /// Starts the timer that ends the pause, but only after the queued tasks, and the tasks that they queue, have run.
@@ -85,22 +85,22 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     private func resumeWhenIdle(attempts: Int) {
         let queuedAt: NIODeadline = loop.now
         loop.execute { [self] in
-            if attempts > 1, loop.now - queuedAt > Self.idleDelay { return resumeWhenIdle(attempts: attempts - 1) }
-            loop.scheduleTask(in: Self.pauseLength) { [self] in
+            if attempts > 1, loop.now - queuedAt > Self.idleThreshold { return resumeWhenIdle(attempts: attempts - 1) }
+            loop.scheduleTask(in: Self.pauseDuration) { [self] in
                 isPaused = false
-                turn()
+                runTurn()
             }
         }
     }
 
     private func scheduleTurn(of core: NodeCore) {
         let delay = core.millisecondsUntilNextTurn
-        let due = core.context.now + delay
-        if let nextTurn, nextTurn.milliseconds <= due { return }
+        let dueAt = core.context.now + delay
+        if let nextTurn, nextTurn.milliseconds <= dueAt { return }
         let deadline = NIODeadline.now() + .milliseconds(Int64(delay))
         do {
             try loop.scheduleCallback(at: deadline, handler: self)
-            nextTurn = (due, deadline)
+            nextTurn = (dueAt, deadline)
         } catch {
             core.context.logger.error("failed to schedule the node's timer", metadata: ["error": "\(error)"])
         }
@@ -108,7 +108,7 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
 
     func handleScheduledCallback(eventLoop: some EventLoop) {
         if let deadline = nextTurn?.deadline, deadline <= .now() { nextTurn = nil }
-        turn()
+        runTurn()
     }
 
     // MARK: - Requests
@@ -119,35 +119,35 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         completion: @escaping @Sendable (OperationResult) -> Void
     ) {
         if !put(.operation(partition, operation, deadline: deadline, completion: completion)) {
-            completion(OperationResult(outcome: .refused(.failed), leader: nil))
+            completion(OperationResult(outcome: .rejected(.failed), leader: nil))
         }
     }
 
     func sendRequest(_ node: NodeID, _ request: PeerRequest, deadline: UInt64) async -> PeerReply? {
         await withCheckedContinuation { continuation in
-            let taken = put(.sendRequest(node, request, deadline: deadline) { continuation.resume(returning: $0) })
-            if !taken { continuation.resume(returning: nil) }
+            let isAccepted = put(.sendRequest(node, request, deadline: deadline) { continuation.resume(returning: $0) })
+            if !isAccepted { continuation.resume(returning: nil) }
         }
     }
 
     func read(_ partition: PartitionID, _ key: Key) async -> Result<Record?, StorageError> {
         await withCheckedContinuation { continuation in
-            let taken = put(.read(partition, key) { continuation.resume(returning: $0) })
-            if !taken { continuation.resume(returning: .failure(Self.stopped)) }
+            let isAccepted = put(.read(partition, key) { continuation.resume(returning: $0) })
+            if !isAccepted { continuation.resume(returning: .failure(Self.stoppedError)) }
         }
     }
 
     func listLocally(_ request: ListRequest) async -> ListReply? {
         await withCheckedContinuation { continuation in
-            let taken = put(.listLocally(request) { continuation.resume(returning: $0) })
-            if !taken { continuation.resume(returning: nil) }
+            let isAccepted = put(.listLocally(request) { continuation.resume(returning: $0) })
+            if !isAccepted { continuation.resume(returning: nil) }
         }
     }
 
     func report() async -> CoreReport? {
         await withCheckedContinuation { continuation in
-            let taken = put(.report { continuation.resume(returning: $0) })
-            if !taken { continuation.resume(returning: nil) }
+            let isAccepted = put(.report { continuation.resume(returning: $0) })
+            if !isAccepted { continuation.resume(returning: nil) }
         }
     }
 
@@ -167,29 +167,29 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     /// Waits until all writes staged for the journal so far are durable, which can take hours while the disk is full.
     /// - Returns: `false` if the staged writes will never be durable, or if the task is cancelled because the node is
     ///   stopping.
-    func durable() async -> Bool {
+    func waitUntilDurable() async -> Bool {
         await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
-                let taken = put(.whenDurable { continuation.resume(returning: $0) })
-                if !taken { continuation.resume(returning: false) }
+                let isAccepted = put(.whenDurable { continuation.resume(returning: $0) })
+                if !isAccepted { continuation.resume(returning: false) }
             }
         } onCancel: {
-            put(.stopWaiting)
+            put(.cancelDurabilityWaits)
         }
     }
 
     /// Transfers leadership. Returns when other nodes have taken over this node's partitions or no node can take over,
     /// or after a timeout of a few seconds. The node keeps serving.
-    func leave() async {
+    func transferLeadership() async {
         await withCheckedContinuation { continuation in
-            if !put(.leave { continuation.resume() }) { continuation.resume() }
+            if !put(.transferLeadership { continuation.resume() }) { continuation.resume() }
         }
     }
 
     /// Rejects new operations, and returns when none is in progress, or after a second at the latest.
-    func finish() async {
+    func drainOperations() async {
         await withCheckedContinuation { continuation in
-            if !put(.finish { continuation.resume() }) { continuation.resume() }
+            if !put(.drainOperations { continuation.resume() }) { continuation.resume() }
         }
     }
 
@@ -197,10 +197,10 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     /// the backend. Shut down the peer links first.
     func stop() async -> StorageError? {
         await withCheckedContinuation { (continuation: CheckedContinuation<StorageError?, Never>) in
-            let taken = put(.stop { continuation.resume(returning: $0) })
-            if !taken { continuation.resume(returning: nil) }
+            let isAccepted = put(.stop { continuation.resume(returning: $0) })
+            if !isAccepted { continuation.resume(returning: nil) }
         }
     }
 
-    static let stopped = StorageError(.closed, "the node is stopping")
+    static let stoppedError = StorageError(.closed, "the node is stopping")
 }

@@ -5,7 +5,7 @@ import NIOCore
 /// Holds acknowledgements back until the journal is durable up to their position. This is the one place that enforces
 /// "acknowledge only after fsync".
 struct DurabilityGate {
-    struct Held {
+    struct HeldMessage {
         let position: UInt64
         let partition: PartitionID
         var outgoing: Outgoing
@@ -17,36 +17,36 @@ struct DurabilityGate {
 
     /// The held messages, oldest first. Unlike a `CircularBuffer`, an array lets `release` inspect an element and move
     /// it out without copying it.
-    private var held: [Held] = []
+    private var held: [HeldMessage] = []
     /// The number of elements at the front of `held` that have been released. `release` removes them all together when
     /// it reaches a message that is not yet durable, or the end of the array.
-    private var released: Int = 0
+    private var releasedCount: Int = 0
     private var waiters = CircularBuffer<(position: UInt64, completion: @Sendable (Bool) -> Void)>()
     private var isWaitingCancelled = false
     /// The number of messages that were dropped because `maximumHeld` was reached.
-    private(set) var dropped: UInt64 = 0
+    private(set) var droppedCount: UInt64 = 0
 
     /// Holds a message until its position is durable.
     /// - Parameter isDroppable: whether the message may be dropped at the limit. Peers resend requests that get no
     ///   response. A node's messages to itself are never resent, and their number is bounded by its proposals.
-    mutating func hold(_ message: consuming Held, isDroppable: Bool) {
-        guard held.count - released < Self.maximumHeld || !isDroppable else { return dropped += 1 }
+    mutating func hold(_ message: consuming HeldMessage, isDroppable: Bool) {
+        guard held.count - releasedCount < Self.maximumHeld || !isDroppable else { return droppedCount += 1 }
         held.append(message)
     }
 
     /// Releases and returns the oldest held message if its position is durable. Returns `nil` otherwise.
-    mutating func release(upTo durable: UInt64) -> Held? {
-        guard released < held.count, held[released].position <= durable else {
-            if released > 0 { held.removeFirst(exchange(&released, with: 0)) }
+    mutating func release(upTo durable: UInt64) -> HeldMessage? {
+        guard releasedCount < held.count, held[releasedCount].position <= durable else {
+            if releasedCount > 0 { held.removeFirst(exchange(&releasedCount, with: 0)) }
             return nil
         }
-        defer { released += 1 }
-        return Held(
-            position: held[released].position, partition: held[released].partition,
-            outgoing: held[released].outgoing.take())
+        defer { releasedCount += 1 }
+        return HeldMessage(
+            position: held[releasedCount].position, partition: held[releasedCount].partition,
+            outgoing: held[releasedCount].outgoing.take())
     }
 
-    mutating func dropMessages() { (held, released) = ([], 0) }
+    mutating func dropMessages() { (held, releasedCount) = ([], 0) }
 
     /// Calls `completion` once the journal is durable up to `position`.
     /// - Parameter completion: receives `false` if the wait is cancelled before the position is durable.
@@ -66,7 +66,7 @@ struct DurabilityGate {
 
     /// Returns a description of each violated invariant. Call it at the end of a turn.
     func checkInvariants(durable: UInt64, appended: UInt64) -> [String] {
-        [held[released...].map(\.position), waiters.map(\.position)].compactMap { positions in
+        [held[releasedCount...].map(\.position), waiters.map(\.position)].compactMap { positions in
             let bounded = [durable + 1] + positions + [appended]
             return positions.isEmpty || zip(bounded, bounded.dropFirst()).allSatisfy(<=)
                 ? nil : "the gate's positions are not ascending between \(durable) and \(appended)"

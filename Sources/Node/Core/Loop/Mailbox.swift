@@ -15,8 +15,8 @@ final class Mailbox: Sendable {
     }
 
     /// The queue length at which messages from peers are dropped. Their senders resend them.
-    static let limit = 100_000
-    private static let spareCapacity: Int = 2_048
+    static let peerMessageLimit = 100_000
+    private static let maximumSpareCapacity: Int = 2_048
 
     private let state = Mutex(State())
 
@@ -26,7 +26,9 @@ final class Mailbox: Sendable {
     func put(_ command: CoreCommand) -> (isAccepted: Bool, needsWakeUp: Bool) {
         state.locked { state in
             guard !state.isClosed else { return (false, false) }
-            if case .peer(.received(_, _)) = command, state.commands.count >= Mailbox.limit { return (false, false) }
+            if case .peer(.received(_, _)) = command, state.commands.count >= Mailbox.peerMessageLimit {
+                return (false, false)
+            }
             state.commands.append(command)
             defer { state.isWakeUpPending = true }
             return (true, !state.isWakeUpPending)
@@ -40,7 +42,7 @@ final class Mailbox: Sendable {
             return exchange(&state.commands, with: exchange(&state.spare, with: []))
         }
         body(commands)
-        guard commands.capacity <= Self.spareCapacity else { return }
+        guard commands.capacity <= Self.maximumSpareCapacity else { return }
         commands.removeAll(keepingCapacity: true)
         state.locked { swap(&$0.spare, &commands) }
     }

@@ -18,9 +18,9 @@ final class NodeCore {
     let context: CoreContext
     let cluster: ClusterState
     let peers: Peers
-    let rollback: RollbackGuard
+    let rollbackGuard: RollbackGuard
     let disk: DiskState
-    let system: SystemReplica
+    let systemReplica: SystemReplica
     let replicas: Replicas
     let inbox: PeerInbox
     let integrityChecker: IntegrityChecker
@@ -28,36 +28,37 @@ final class NodeCore {
     let shutdown: Shutdown
     let reads: LocalReads
     private let applications: Applications
-    let calls: ApplicationCalls
-    let requests: PeerRequests
+    let applicationCalls: ApplicationCalls
+    let peerRequests: PeerRequests
     let watchers: WatchDriver
 
-    private var repairs: RepairLimiter
+    private var repairLimiter: RepairLimiter
     private var reporter = CoreReporter()
-    private var lastMachineTick: UInt64 = 0
-    private var lastDeadlineCheck: UInt64 = 0
-    private(set) var turns: UInt64 = 0
+    private var lastMachineTickAt: UInt64 = 0
+    private var lastDeadlineCheckAt: UInt64 = 0
+    private(set) var turnCount: UInt64 = 0
     private(set) var isStopped = false
 
-    /// - Parameter onMoveProgress: called after a change that the controller is waiting for, such as a step in a
+    /// - Parameter requestHeartbeat: called after a change that the controller is waiting for, such as a step in a
     ///   partition move, so that the next heartbeat is sent early.
     init(
         settings: NodeSettings, storage: NodeStorage, stored: ClusterState.Stored, links: any PeerLinks, logger: Logger,
         clock: NodeClock = .system, diskProbe: DiskProbe? = nil, board: SystemStatusBoard? = nil,
         mailbox: ApplicationWorker.Mailbox? = nil, watchInbox: WatchInbox = WatchInbox(),
-        onMoveProgress: @escaping @Sendable () -> Void = {}
+        requestHeartbeat: @escaping @Sendable () -> Void = {}
     ) {
         context = CoreContext(settings: settings, storage: storage, logger: logger, clock: clock)
         cluster = ClusterState(stored, context: context)
         peers = Peers(links: links, boot: stored.identity.boot)
-        rollback = RollbackGuard(stored, context: context, cluster: cluster, peers: peers)
+        rollbackGuard = RollbackGuard(stored, context: context, cluster: cluster, peers: peers)
         disk = DiskState(context: context, cluster: cluster, peers: peers, probe: diskProbe)
-        system = SystemReplica(
-            stored.system, board: board ?? SystemStatusBoard(map: stored.map, clock: clock), context: context,
-            cluster: cluster, peers: peers, onChange: onMoveProgress)
+        systemReplica = SystemReplica(
+            stored.system, statusBoard: board ?? SystemStatusBoard(map: stored.map, clock: clock), context: context,
+            cluster: cluster, peers: peers, requestHeartbeat: requestHeartbeat)
         replicas = Replicas(context: context, cluster: cluster, peers: peers)
         inbox = PeerInbox(
-            context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk, rollback: rollback)
+            context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk,
+            rollbackGuard: rollbackGuard)
         integrityChecker = IntegrityChecker(context: context, replicas: replicas)
         operations = OperationRunner(context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk)
         shutdown = Shutdown(
@@ -66,23 +67,23 @@ final class NodeCore {
             context: context, replicas: replicas, operations: operations, integrityChecker: integrityChecker)
         applications = Applications(
             context: context, replicas: replicas, operations: operations, reads: reads, mailbox: mailbox)
-        calls = ApplicationCalls(
+        applicationCalls = ApplicationCalls(
             context: context, cluster: cluster, peers: peers, operations: operations, applications: applications)
-        requests = PeerRequests(
+        peerRequests = PeerRequests(
             context: context, peers: peers, replicas: replicas, operations: operations, reads: reads,
             backups: BackupRequests(
                 context: context, replicas: replicas, operations: operations, integrityChecker: integrityChecker),
-            calls: calls)
+            applicationCalls: applicationCalls)
         watchers = WatchDriver(
             inbox: watchInbox, context: context, cluster: cluster, peers: peers, operations: operations,
-            requests: requests)
-        repairs = RepairLimiter(partitions: settings.partitions)
+            requests: peerRequests)
+        repairLimiter = RepairLimiter(partitions: settings.partitions)
         replicas.start(
             Replicas.Observers(
                 reply: { [unowned operations] in operations.finish($0, $1) },
-                status: { [unowned self] in if noteStatus(of: $0) { onMoveProgress() } },
-                changes: { [unowned requests] in requests.noteChanges(in: $0) },
-                broadcast: system.observe))
+                status: { [unowned self] in if handleStatusChange(of: $0) { requestHeartbeat() } },
+                changes: { [unowned peerRequests] in peerRequests.noteChanges(in: $0) },
+                broadcast: systemReplica.handleBroadcast))
     }
 
     // MARK: - Turns
@@ -91,17 +92,17 @@ final class NodeCore {
         context.beginTurn()
         peers.beginTurn(now: context.now)
         replicas.beginTurn()
-        turns += 1
+        turnCount += 1
         for command in batch {
             if isStopped { reject(command) } else { handle(command) }
         }
         guard !isStopped else { return }
         let now = context.now
-        if now >= lastMachineTick + Self.machineTickMilliseconds { tickMachines() }
-        if now >= lastDeadlineCheck + 20 {
-            lastDeadlineCheck = now
+        if now >= lastMachineTickAt + Self.machineTickMilliseconds { tickMachines() }
+        if now >= lastDeadlineCheckAt + 20 {
+            lastDeadlineCheckAt = now
             operations.expireOverdue()
-            requests.expireOverdue()
+            peerRequests.expireOverdue()
             // A prefetch whose backend read hangs produces no event, so its timeout has to be polled.
             resumePrefetched()
         }
@@ -109,14 +110,14 @@ final class NodeCore {
         replicas.timeOutUnconnectedPeers()
         operations.retryWaiting()
         integrityChecker.advance(hasNoClientLoad: operations.hasNoClientLoad)
-        shutdown.advance(awaitsController: system.awaitsSuccessor)
+        shutdown.advance(awaitsController: systemReplica.awaitsSuccessor)
         context.storage.tick(nowMilliseconds: now)
-        replicas.note(isDiskFull: disk.announce())
-        replicas.note(fullNodes: disk.fullNodes())
+        replicas.update(isDiskFull: disk.announceIfFull())
+        replicas.update(fullNodes: disk.fullNodes())
         advanceApplications()
-        system.endTurn()
-        watchers.turn()
-        requests.respondToWatchPolls()
+        systemReplica.endTurn()
+        watchers.runTurn()
+        peerRequests.respondToWatchPolls()
         replicas.commit()
         peers.flush()
     }
@@ -136,23 +137,23 @@ final class NodeCore {
     /// The time until a turn is due even without a command. Retries, flushes and integrity checks need short timers,
     /// but an idle node wakes up only to tick its state machines.
     var millisecondsUntilNextTurn: UInt64 {
-        if requests.isGatheringChanges { return 1 }
+        if peerRequests.isGatheringChanges { return 1 }
         guard operations.hasNoClientLoad, operations.count == 0, integrityChecker.isIdle, !shutdown.hasBegun,
             !applications.hasNewOutcomes,
             context.storage.overlayBytes == 0
         else { return Self.busyTurnMilliseconds }
-        return Self.machineTickMilliseconds - min(context.now - lastMachineTick, Self.machineTickMilliseconds)
+        return Self.machineTickMilliseconds - min(context.now - lastMachineTickAt, Self.machineTickMilliseconds)
     }
 
     private func tickMachines() {
-        lastMachineTick = context.now
+        lastMachineTickAt = context.now
         disk.monitor.tick()
-        rollback.tick()
-        guard cluster.refusal == nil, rollback.allowsElections else { return }
+        rollbackGuard.tick()
+        guard cluster.rejectionReason == nil, rollbackGuard.allowsElections else { return }
         operations.deleteExpired()
-        repairs.tick(replicas, hasNoClientLoad: operations.hasNoClientLoad, now: context.now)
-        integrityChecker.plan()
-        if rollback.allowsSystemVotes { system.tick() }
+        repairLimiter.tick(replicas, hasNoClientLoad: operations.hasNoClientLoad, now: context.now)
+        integrityChecker.planChecks()
+        if rollbackGuard.allowsSystemVotes { systemReplica.tick() }
     }
 
     private func resumePrefetched() {
@@ -164,9 +165,9 @@ final class NodeCore {
 
     /// Handles a change in a replica's status.
     /// - Returns: whether the controller is waiting for the change, so that a heartbeat should be sent early.
-    private func noteStatus(of replica: LocalReplica) -> Bool {
-        operations.note(leader: replica.machine.leader, of: replica.partition)
-        requests.noteChanges(in: replica.partition)
+    private func handleStatusChange(of replica: LocalReplica) -> Bool {
+        operations.record(leader: replica.machine.leader, of: replica.partition)
+        peerRequests.noteChanges(in: replica.partition)
         // The journal entry that marks this node as serving precedes all writes that the leader acknowledges from now
         // on.
         if replica.machine.leader != nil { cluster.recordServing() }
@@ -176,12 +177,12 @@ final class NodeCore {
                 "kv.partition": "\(replica.partition)", "leader": "\(replica.machine.leader?.description ?? "none")",
                 "leading": "\(replica.machine.isLeading)", "synced": "\(replica.machine.isSynced)",
             ])
-        return integrityChecker.noteQuarantine(of: replica)
+        return integrityChecker.updateQuarantine(of: replica)
             || replica.machine.isLeading && replica.machine.state.membership.isJoint
     }
 
     func report() -> CoreReport {
-        applications.checkCommits()
+        applications.checkForSlowCommits()
         return reporter.report(on: self)
     }
 
@@ -210,7 +211,7 @@ final class NodeCore {
         guard !isStopped else { return [] }
         let parts = [
             peers.checkInvariants(), replicas.checkInvariants(), inbox.checkInvariants(), operations.checkInvariants(),
-            system.checkInvariants(),
+            systemReplica.checkInvariants(),
         ]
         return parts.flatMap { $0 } + (context.prefetcher.hasMisses ? ["prefetch misses were not taken"] : [])
     }
@@ -222,19 +223,19 @@ final class NodeCore {
         case .operation(let partition, let operation, let deadline, let completion):
             operations.begin(partition, operation, deadline: deadline, from: .client(completion))
         case .sendRequest(let node, let request, let deadline, let completion):
-            requests.sendRequest(node, request, deadline: deadline, completion: completion)
+            peerRequests.sendRequest(node, request, deadline: deadline, completion: completion)
         case .read(let partition, let key, let completion): reads.read(partition, key, completion: completion)
         case .listLocally(let request, let completion): reads.listLocally(request, completion: completion)
         case .peer(let event): handle(event)
         case .storage(let event): handle(event)
         case .whenDurable(let completion): replicas.whenDurable(completion)
-        case .stopWaiting: replicas.cancelDurabilityWaits()
+        case .cancelDurabilityWaits: replicas.cancelDurabilityWaits()
         case .invalidateLeader(let node, let partitions):
             for partition in partitions { operations.invalidateLeader(node, partition) }
         case .report(let completion): completion(report())
         case .perform(let body): body(self)
-        case .leave(let completion): shutdown.leave(completion)
-        case .finish(let completion): shutdown.finish(completion)
+        case .transferLeadership(let completion): shutdown.transferLeadership(completion)
+        case .drainOperations(let completion): shutdown.drainOperations(completion)
         case .stop(let completion): completion(stop())
         }
     }
@@ -242,16 +243,16 @@ final class NodeCore {
     /// Completes a command that arrived after the core stopped.
     private func reject(_ command: CoreCommand) {
         switch command {
-        case .operation(_, _, _, let completion): completion(OperationResult(outcome: .refused(.failed), leader: nil))
+        case .operation(_, _, _, let completion): completion(OperationResult(outcome: .rejected(.failed), leader: nil))
         case .sendRequest(_, _, _, let completion): completion(nil)
-        case .read(_, _, let completion): completion(.failure(CoreLoop.stopped))
-        case .listLocally(_, let completion): completion(.nothing(of: context.settings.partitions))
+        case .read(_, _, let completion): completion(.failure(CoreLoop.stoppedError))
+        case .listLocally(_, let completion): completion(.unavailable(partitionCount: context.settings.partitions))
         case .whenDurable(let completion): completion(false)
         case .report(let completion): completion(report())
         case .perform(let body): body(nil)
         case .stop(let completion): completion(nil)
-        case .leave(let completion), .finish(let completion): completion()
-        case .peer, .storage, .invalidateLeader, .stopWaiting: break
+        case .transferLeadership(let completion), .drainOperations(let completion): completion()
+        case .peer, .storage, .invalidateLeader, .cancelDurabilityWaits: break
         }
     }
 
@@ -263,17 +264,17 @@ final class NodeCore {
                     "peer is flapping: leadership transfer to it is delayed",
                     metadata: ["kv.peer": "\(cluster.name(of: node) ?? node.description)", "delay_ms": "\(delay)"])
             }
-            rollback.connect(node)
+            rollbackGuard.peerConnected(node)
             replicas.stepAll(.peerBack(node))
             shutdown.publishStoppingNodes()
-            if shutdown.hasBegun { peers.post(Notice.leaving.message, to: node) }
+            if shutdown.hasBegun { peers.post(PeerNotice.leaving.message, to: node) }
         case .disconnected(let node):
             let wasLeaving = peers.stoppingNodes.contains(node)
             peers.disconnect(node, isStopping: shutdown.hasBegun, now: context.now)
             inbox.discard(from: node)
             replicas.peerDisconnected(node)
             operations.peerDisconnected(node)
-            requests.peerDisconnected(node, wasLeaving: wasLeaving)
+            peerRequests.peerDisconnected(node, wasLeaving: wasLeaving)
             shutdown.publishStoppingNodes()
         case .received(let node, let messages):
             for message in messages { receive(message, from: node) }
@@ -285,24 +286,24 @@ final class NodeCore {
     private func receive(_ message: PeerMessage, from node: NodeID) {
         switch message {
         case .machine(PartitionID.system, let header, let message):
-            guard rollback.allowsVotes(with: node), rollback.allowsSystemVotes else { return }
-            system.receive(message, header, from: node)
+            guard rollbackGuard.allowsVotes(with: node), rollbackGuard.allowsSystemVotes else { return }
+            systemReplica.receive(message, header, from: node)
         case .machine(let partition, let header, let message):
-            if case .accept = message { operations.noteClientTraffic() }
-            if case .apply = message { operations.noteClientTraffic() }
+            if case .accept = message { operations.recordClientTraffic() }
+            if case .apply = message { operations.recordClientTraffic() }
             inbox.receive(message, header, in: partition, from: node)
         case .request(let id, let request):
-            requests.serve(request, id: id, from: node)
+            peerRequests.serve(request, id: id, from: node)
         case .journal(let message):
-            if rollback.receive(message, from: node) { replicas.stepAll(.resign) }
-        case .reply(Notice.id, let reply):
-            guard let notice = Notice(reply) else { return }
-            guard notice != .full else { return disk.noteFull(node) }
-            guard notice != .takesRemovals else { return disk.noteTakesRemovals(node) }
-            peers.noteLeaving(node, hasFinished: notice == .finished)
+            if rollbackGuard.receive(message, from: node) { replicas.stepAll(.resign) }
+        case .reply(PeerNotice.requestID, let reply):
+            guard let notice = PeerNotice(reply) else { return }
+            guard notice != .diskFull else { return disk.recordFullPeer(node) }
+            guard notice != .acceptsRemovals else { return disk.recordPeerAcceptsRemovals(node) }
+            peers.recordStopping(node, hasFinished: notice == .finished)
             shutdown.publishStoppingNodes()
         case .reply(let id, let reply):
-            requests.receive(reply, id: id, from: node)
+            peerRequests.receive(reply, id: id, from: node)
         }
     }
 
@@ -311,18 +312,19 @@ final class NodeCore {
         switch event {
         case .durable, .flushed, .spaceReturned: break
         case .prefetched: resumePrefetched()
-        case .journalFull(let error), .flushFailed(let error): disk.monitor.noteDegraded(error)
-        case .corruptRecord(let partition, let key, let error): integrityChecker.foundCorrupt(partition, key, error)
+        case .journalFull(let error), .flushFailed(let error): disk.monitor.logDegradation(error)
+        case .corruptRecord(let partition, let key, let error):
+            integrityChecker.handleCorruptRecord(partition, key, error)
         case .inconsistent(let partition): integrityChecker.checkIntegrity(partition, isUrgent: true)
         case .unverified(let partition): integrityChecker.checkIntegrity(partition, isUrgent: false)
-        case .unreachable(let key, let request): integrityChecker.foundUnreachable(key, by: request)
-        case .scrubbed(let pass): integrityChecker.finishedScrub(pass)
+        case .unreachable(let key, let request): integrityChecker.handleFailedLookup(key, by: request)
+        case .scrubbed(let pass): integrityChecker.recordScrubPass(pass)
         case .expired(let partition, let keys): for key in keys { operations.deleteExpired(key, in: partition) }
         case .failed(let error):
             context.logger.critical(
                 "storage failed: this node acknowledges no writes until it is restarted",
                 metadata: ["error": "\(error)"])
-            replicas.journalFailed()
+            replicas.handleJournalFailure()
             operations.abandonAll()
         case .unreadable(let partition, let error):
             context.logger.error(
@@ -333,7 +335,7 @@ final class NodeCore {
                 "corrupt partition state found: rewriting it from memory",
                 metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
         }
-        disk.monitor.noteRecovery()
+        disk.monitor.logIfRecovered()
     }
 
     /// Adopts the identity that the controller assigned. If the node ID or the cluster changes, the records and
@@ -348,26 +350,26 @@ final class NodeCore {
         cluster.adopt(assigned)
         if isDifferentIdentity {
             replicas.wipe()
-            system.wipe()
+            systemReplica.wipe()
             inbox.discard(from: nil)
-            integrityChecker.forgetQuarantines()
-            repairs = RepairLimiter(partitions: context.settings.partitions)
-            cluster.forgetMap()
+            integrityChecker.resetQuarantines()
+            repairLimiter = RepairLimiter(partitions: context.settings.partitions)
+            cluster.deleteMap()
         }
     }
 
     private func stop() -> StorageError? {
         replicas.stepAll(.resign)
         replicas.endTurn()
-        system.stop()
+        systemReplica.stop()
         operations.abandonAll()
-        applications.end()
+        applications.stopAll()
         peers.flush()
-        reads.end()
-        requests.end()
+        reads.stop()
+        peerRequests.stop()
         watchers.stop()
-        shutdown.end()
-        rollback.stop()
+        shutdown.callCompletions()
+        rollbackGuard.stop()
         isStopped = true
         defer { replicas.cancelDurabilityWaits() }
         do {

@@ -8,7 +8,7 @@ import Logging
 final class Shutdown {
     private static let transferTimeout: UInt64 = 8_000
     /// After this long without a client operation, the node assumes that no client depends on it.
-    private static let idleAfter: UInt64 = 1_000
+    private static let idleThreshold: UInt64 = 1_000
     /// How long operations may keep looking for a leader after the transfer, and how long the final operations may
     /// take.
     private static let drainTimeout: UInt64 = 1_000
@@ -20,11 +20,11 @@ final class Shutdown {
     private let replicas: Replicas
     private let operations: OperationRunner
     private var begunAt: UInt64?
-    private var leftAt: UInt64?
-    private var finishingAt: UInt64?
+    private var transferEndedAt: UInt64?
+    private var drainBegunAt: UInt64?
     private var checkedAt: UInt64 = 0
-    private var leaveCompletions: [@Sendable () -> Void] = []
-    private var finishCompletions: [@Sendable () -> Void] = []
+    private var transferCompletions: [@Sendable () -> Void] = []
+    private var drainCompletions: [@Sendable () -> Void] = []
 
     init(context: CoreContext, cluster: ClusterState, peers: Peers, replicas: Replicas, operations: OperationRunner) {
         self.context = context
@@ -38,13 +38,13 @@ final class Shutdown {
 
     /// Passes the list of nodes that are known to be stopping to the state machines.
     func publishStoppingNodes() {
-        replicas.note(stoppingNodes: peers.stoppingNodes.union(hasBegun ? [cluster.me] : []).sorted())
+        replicas.update(stoppingNodes: peers.stoppingNodes.union(hasBegun ? [cluster.me] : []).sorted())
     }
 
     /// Transfers leadership, and calls `completion` when that is done or has timed out.
-    func leave(_ completion: @escaping @Sendable () -> Void) {
-        guard leftAt == nil else { return completion() }
-        leaveCompletions.append(completion)
+    func transferLeadership(_ completion: @escaping @Sendable () -> Void) {
+        guard transferEndedAt == nil else { return completion() }
+        transferCompletions.append(completion)
         guard !hasBegun else { return }
         begunAt = context.now
         context.logger.notice("shutting down: transferring leadership")
@@ -53,11 +53,11 @@ final class Shutdown {
     }
 
     /// Rejects new operations, and calls `completion` when the operations in progress have finished or timed out.
-    func finish(_ completion: @escaping @Sendable () -> Void) {
+    func drainOperations(_ completion: @escaping @Sendable () -> Void) {
         begunAt = begunAt ?? context.now
-        finishingAt = finishingAt ?? context.now
-        finishCompletions.append(completion)
-        operations.close(with: .notLeader(leader: nil))
+        drainBegunAt = drainBegunAt ?? context.now
+        drainCompletions.append(completion)
+        operations.rejectNewOperations(with: .notLeader(leader: nil))
     }
 
     /// Calls the completions of the shutdown phases that have finished or timed out.
@@ -66,42 +66,42 @@ final class Shutdown {
         guard let begunAt, case let now = context.now, now >= checkedAt + Self.checkInterval else { return }
         checkedAt = now
         let hasTimedOut = now >= begunAt + Self.transferTimeout
-        if !leaveCompletions.isEmpty, hasTimedOut || mayStopNow && !awaitsController() {
+        if !transferCompletions.isEmpty, hasTimedOut || mayStopNow && !awaitsController() {
             if hasTimedOut {
                 context.logger.warning("leadership transfer timed out: requests may fail during the shutdown")
             }
-            leftAt = leftAt ?? now
-            for completion in leaveCompletions { completion() }
-            leaveCompletions = []
+            transferEndedAt = transferEndedAt ?? now
+            for completion in transferCompletions { completion() }
+            transferCompletions = []
         }
         // Expire the operations that are still waiting for a leader: the HTTP server cannot close until they finish,
         // and their clients can use other nodes.
-        if let leftAt, now >= leftAt + Self.drainTimeout { operations.expireWaiting() }
-        if !finishCompletions.isEmpty, let finishingAt, operations.count == 0 || now >= finishingAt + Self.drainTimeout
+        if let transferEndedAt, now >= transferEndedAt + Self.drainTimeout { operations.expireWaiting() }
+        if !drainCompletions.isEmpty, let drainBegunAt, operations.count == 0 || now >= drainBegunAt + Self.drainTimeout
         {
             replicas.stepAll(.resign)
             peers.broadcast(.finished)
-            end()
+            callCompletions()
         }
     }
 
     /// Calls all remaining completions.
-    func end() {
-        for completion in leaveCompletions + finishCompletions { completion() }
-        (leaveCompletions, finishCompletions) = ([], [])
+    func callCompletions() {
+        for completion in transferCompletions + drainCompletions { completion() }
+        (transferCompletions, drainCompletions) = ([], [])
     }
 
     /// Whether other nodes have taken over every partition of this node, or waiting for a takeover would gain nothing.
     private var mayStopNow: Bool {
-        guard context.storage.failure == nil, cluster.refusal == nil, let map = cluster.map else { return true }
+        guard context.storage.failure == nil, cluster.rejectionReason == nil, let map = cluster.map else { return true }
         return replicas.all.allSatisfy { replica in
             guard replica.machine.isMember else { return true }
             let membership = replica.machine.state.membership
-            let others = membership.everyone.filter {
+            let availablePeers = membership.everyone.filter {
                 peers.connected.contains($0) && !peers.stoppingNodes.contains($0)
             }
-            guard membership.canWork(with: others, policy: map.unsizedPolicy) else {
-                return context.now >= operations.lastClientTrafficAt + Self.idleAfter
+            guard membership.canWork(with: availablePeers, policy: map.unsizedPolicy) else {
+                return context.now >= operations.lastClientTrafficAt + Self.idleThreshold
                     || !membership.everyone.contains { $0 != cluster.me && peers.mayBeRestarting($0, now: context.now) }
             }
             return replica.machine.leader.map { $0 != cluster.me } ?? false

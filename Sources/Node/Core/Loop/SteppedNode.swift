@@ -31,13 +31,13 @@ package final class SteppedNode {
         identity.cluster = map.cluster
         identity.node = info.id
         core.adopt(identity)
-        core.rollback.welcome()
+        core.rollbackGuard.recordControllerConfirmation()
         if core.cluster.adopt(map) { core.replicas.install(map) }
     }
 
     package var hasUnflushedWrites: Bool { core.context.storage.overlayBytes > 0 }
 
-    package func leads(_ partition: PartitionID) -> Bool { core.replicas[partition]?.machine.isSynced == true }
+    package func isSyncedLeader(_ partition: PartitionID) -> Bool { core.replicas[partition]?.machine.isSynced == true }
 
     /// Runs one turn of the core, then writes the journal and runs any flush that is due.
     package func step() {
@@ -65,6 +65,7 @@ package final class SteppedNode {
         _ partition: PartitionID, _ request: [UInt8], timeout: UInt64,
         completion: @escaping @Sendable (ApplicationReply) -> Void
     ) {
-        _ = mailbox.put(.perform { $0?.calls.call(partition, request, timeout: timeout, completion: completion) })
+        _ = mailbox.put(
+            .perform { $0?.applicationCalls.call(partition, request, timeout: timeout, completion: completion) })
     }
 }

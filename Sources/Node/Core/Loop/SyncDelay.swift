@@ -8,24 +8,24 @@ struct SyncDelay {
     private static let maximumMilliseconds: UInt64 = 4
 
     /// The journal position up to which a sync has been requested.
-    private var committed: UInt64 = 0
-    /// The current delay and its deadline. It is set while every entry after `committed` and up to `position` may wait
-    /// for a later sync.
+    private var syncRequestedUpTo: UInt64 = 0
+    /// The current delay and its deadline. It is set while every entry after `syncRequestedUpTo` and up to `position`
+    /// may wait for a later sync.
     private var delay: (position: UInt64, until: UInt64)?
 
     /// Starts, extends or cancels the delay after a state machine step. The step staged the journal entries after
     /// `before` and up to `position`, and has messages to send once those entries are durable.
-    mutating func note(_ output: borrowing Output, stagedAfter before: UInt64, upTo position: UInt64, now: UInt64) {
-        guard output.mayWait, before == delay?.position ?? committed,
+    mutating func update(_ output: borrowing Output, stagedAfter before: UInt64, upTo position: UInt64, now: UInt64) {
+        guard output.mayWait, before == delay?.position ?? syncRequestedUpTo,
             output.afterPersist.allSatisfy({ if case .applied = $0.message { true } else { false } })
         else { return delay = nil }
         delay = (position, delay?.until ?? now + Self.maximumMilliseconds)
     }
 
     /// Returns whether the caller has to pass the staged entries to the journal for a sync now. If so, ends the delay.
-    mutating func isDue(appended: UInt64, now: UInt64) -> Bool {
+    mutating func shouldSync(appended: UInt64, now: UInt64) -> Bool {
         if let delay, delay.position == appended, now < delay.until { return false }
-        (committed, delay) = (appended, nil)
+        (syncRequestedUpTo, delay) = (appended, nil)
         return true
     }
 }

@@ -4,7 +4,7 @@ import KVReplication
 /// The properties of a replication message that the node checks before a state machine sees the message.
 extension Message {
     /// The minimum cluster version for storing the message's contents; `nil` if all releases can read them.
-    var storedLevel: Int? {
+    var requiredLevel: Int? {
         if case .register = self { return ClusterLevel.transactions }
         return membership?.isSized == true ? ClusterLevel.quorums : nil
     }
@@ -56,7 +56,7 @@ extension Message {
     }
 
     /// An estimate of the memory that the message holds.
-    var bytes: Int {
+    var estimatedBytes: Int {
         switch self {
         case .accept(let key, let record), .copy(let key, let record), .known(_, let key, let record?):
             512 + key.bytes.count + (record.value?.count ?? 0)

@@ -10,7 +10,7 @@ import Logging
 /// reads would fail: a follower can confirm the leader's versions only if it has stored exactly the writes that were
 /// sent before the `verify` message.
 final class PeerInbox {
-    private struct Deferred {
+    private struct DeferredMessage {
         let partition: PartitionID
         let node: NodeID
         let header: Header
@@ -26,18 +26,20 @@ final class PeerInbox {
     private let peers: Peers
     private let replicas: Replicas
     private let disk: DiskState
-    private let rollback: RollbackGuard
-    private var deferred = PrefetchQueue<Deferred>()
+    private let rollbackGuard: RollbackGuard
+    private var deferred = PrefetchQueue<DeferredMessage>()
     private var deferredBytes = 0
-    private(set) var received: UInt64 = 0
-    private(set) var misplaced: UInt64 = 0
-    private(set) var dropped: UInt64 = 0
+    private(set) var receivedCount: UInt64 = 0
+    /// The number of messages that were dropped because their keys belong to another partition.
+    private(set) var misplacedCount: UInt64 = 0
+    /// The number of messages that were dropped because the disk was full or too slow.
+    private(set) var droppedCount: UInt64 = 0
 
     init(
         context: CoreContext, cluster: ClusterState, peers: Peers, replicas: Replicas, disk: DiskState,
-        rollback: RollbackGuard
+        rollbackGuard: RollbackGuard
     ) {
-        self.rollback = rollback
+        self.rollbackGuard = rollbackGuard
         self.context = context
         self.cluster = cluster
         self.peers = peers
@@ -46,15 +48,15 @@ final class PeerInbox {
     }
 
     func receive(_ message: Message, _ header: Header, in partition: PartitionID, from node: NodeID) {
-        received += 1
-        guard rollback.allowsVotes(with: node) else { return }
+        receivedCount += 1
+        guard rollbackGuard.allowsVotes(with: node) else { return }
         if case .wishToLead = message, !peers.allowsTransfer(to: node, now: context.now) { return }
         // A backend permanently rejects a record in the wrong partition, because it could not find the record again.
         let partitions = context.settings.partitions
         guard Int(partition.rawValue) < partitions,
             message.storesOnlyKeys(where: { $0.partition(of: partitions) == partition })
         else {
-            misplaced += 1
+            misplacedCount += 1
             return context.logger.error(
                 "dropped a message about a key of another partition",
                 metadata: ["peer": "\(node)", "kv.partition": "\(partition)"])
@@ -64,13 +66,14 @@ final class PeerInbox {
         }
         let (keys, values) = message.lookups
         let isFull = deferredBytes >= Self.maximumDeferredBytes
-        if !keys.isEmpty, isFull || context.prefetcher.isBacklogged(.replication) { return dropped += 1 }
+        if !keys.isEmpty, isFull || context.prefetcher.isBacklogged(.replication) { return droppedCount += 1 }
         for key in keys { _ = context.storage.prefetch(partition, key, value: values, lane: .replication) }
         let fetches = context.prefetcher.takeMisses()
         guard !fetches.isEmpty || deferred.hasItems(in: partition) && !isFull else {
             return deliver(message, header, in: partition, from: node)
         }
-        let item = Deferred(partition: partition, node: node, header: header, message: message, bytes: message.bytes)
+        let item = DeferredMessage(
+            partition: partition, node: node, header: header, message: message, bytes: message.estimatedBytes)
         deferredBytes += item.bytes
         deferred.append(item, in: partition, after: fetches)
     }
@@ -93,8 +96,8 @@ final class PeerInbox {
     }
 
     private func deliver(_ message: Message, _ header: Header, in partition: PartitionID, from node: NodeID) {
-        guard cluster.refusal == nil else { return }
-        if let level = message.storedLevel, !cluster.mayStore(level: level) { return }
+        guard cluster.rejectionReason == nil else { return }
+        if let level = message.requiredLevel, !cluster.ensureStorageSupports(level: level) { return }
         if case .apply(let sequences, _) = message,
             let writes = replicas[partition]?.store.register.value?.writes(sequences, of: header.ballot),
             context.prefetcher.isSlow || !disk.hasSpace(for: writes)
@@ -104,14 +107,14 @@ final class PeerInbox {
             for write in writes { receive(.accept(write.key, write.record), header, in: partition, from: node) }
             return
         }
-        if disk.postponesMove(message, membership: replicas[partition]?.machine.state.membership) {
-            return dropped += 1
+        if disk.mustPostponeMove(message, membership: replicas[partition]?.machine.state.membership) {
+            return droppedCount += 1
         }
         guard
             !disk.isTooFull(for: message)
-                || disk.storesDespiteFullDisk(
+                || disk.mustStoreDespiteFullDisk(
                     for: message, in: partition, membership: replicas[partition]?.machine.state.membership)
-        else { return dropped += 1 }
+        else { return droppedCount += 1 }
         replicas.step(partition, .message(from: node, header, message))
     }
 

@@ -11,14 +11,14 @@ final class PeerRequests {
     private let operations: OperationRunner
     private let reads: LocalReads
     private let backups: BackupRequests
-    private let calls: ApplicationCalls
+    private let applicationCalls: ApplicationCalls
     private var checkpoints = WatchCheckpoints()
     private var pendingRequests = PendingPeerRequests()
-    private var watches = WatchPollQueue()
+    private var watchPolls = WatchPollQueue()
 
     init(
         context: CoreContext, peers: Peers, replicas: Replicas, operations: OperationRunner, reads: LocalReads,
-        backups: BackupRequests, calls: ApplicationCalls
+        backups: BackupRequests, applicationCalls: ApplicationCalls
     ) {
         self.context = context
         self.peers = peers
@@ -26,7 +26,7 @@ final class PeerRequests {
         self.operations = operations
         self.reads = reads
         self.backups = backups
-        self.calls = calls
+        self.applicationCalls = applicationCalls
     }
 
     // MARK: Sending requests
@@ -46,7 +46,7 @@ final class PeerRequests {
 
     /// Saves a watch checkpoint on this node and on the next two connected nodes in ID order, because the watch may
     /// resume on another node.
-    func share(_ cursor: [UInt8], as checkpoint: UInt64) {
+    func saveCheckpoint(_ cursor: [UInt8], as checkpoint: UInt64) {
         checkpoints.save(cursor, as: checkpoint)
         let (me, others) = (operations.me, peers.connected.subtracting(peers.stoppingNodes).sorted())
         for peer in (others.filter { $0 > me } + others.filter { $0 < me }).prefix(2) {
@@ -55,7 +55,7 @@ final class PeerRequests {
     }
 
     func receive(_ reply: PeerReply, id: UInt64, from node: NodeID) {
-        guard !pendingRequests.take(reply, to: id), !calls.receive(reply, id: id, from: node),
+        guard !pendingRequests.complete(reply, id: id), !applicationCalls.receive(reply, id: id, from: node),
             case .outcome(let outcome) = reply
         else { return }
         operations.finish(id, outcome, from: node)
@@ -63,18 +63,18 @@ final class PeerRequests {
 
     func expireOverdue() {
         pendingRequests.expire(now: context.now)
-        calls.expireOverdue()
+        applicationCalls.expireOverdue()
     }
 
     func peerDisconnected(_ peer: NodeID, wasLeaving: Bool) {
         pendingRequests.peerDisconnected(peer)
-        calls.peerDisconnected(peer, wasLeaving: wasLeaving)
+        applicationCalls.peerDisconnected(peer, wasLeaving: wasLeaving)
     }
 
-    func end() {
-        pendingRequests.end()
-        calls.end()
-        watches.end()
+    func stop() {
+        pendingRequests.abandonAll()
+        applicationCalls.abandonAll()
+        watchPolls.failAll()
     }
 
     // MARK: Serving
@@ -84,7 +84,7 @@ final class PeerRequests {
         case .operation(let partition, let operation, let timeout):
             begin(operation, in: partition, timeout: timeout, from: .peer(node, id: id))
         case .application(let partition, let request, let mayRelay):
-            calls.serve(request, in: partition, mayRelay: mayRelay, id: id, from: node)
+            applicationCalls.serve(request, in: partition, mayRelay: mayRelay, id: id, from: node)
         case .saveCursor(let checkpoint, let cursor):
             checkpoints.save(cursor, as: checkpoint)
         case .cursor(let checkpoint):
@@ -104,12 +104,12 @@ final class PeerRequests {
         }
     }
 
-    func noteChanges(in partition: PartitionID) { watches.note(changesIn: partition) }
+    func noteChanges(in partition: PartitionID) { watchPolls.record(changesIn: partition) }
 
-    var isGatheringChanges: Bool { watches.isGathering }
+    var isGatheringChanges: Bool { watchPolls.hasImminentResponse }
 
     func respondToWatchPolls() {
-        watches.respondToPolls(now: context.now) { [replicas, context] partition, version, prefix, limit in
+        watchPolls.respondToPolls(now: context.now) { [replicas, context] partition, version, prefix, limit in
             // A watch polls again, so it need not wait for the prefetches that this lookup starts.
             defer { _ = context.prefetcher.takeMisses() }
             return replicas[partition]?.changes(after: version, prefix: prefix, limit: limit, now: context.now)
@@ -139,12 +139,12 @@ final class PeerRequests {
                 prefix: prefix, after: after, limit: min(max(Int(limit), 1), 1_000), values: values, localOnly: false)
             reads.listAsLeader(partitions, request, deadline: deadline, completion: completion)
         case .saveCursor:
-            completion(nil)  // Only `share` sends this request.
+            completion(nil)  // Only `saveCheckpoint` sends this request.
         case .cursor(let checkpoint):
             completion(.cursor(checkpoints[checkpoint] ?? []))
         case .watch(let partitions, let prefix, let values, let wait):
             guard partitions.allSatisfy({ exists($0.partition) }) else { return completion(nil) }
-            watches.add(
+            watchPolls.add(
                 PendingWatchPoll(
                     partitions: partitions, prefix: prefix, values: values, receivedAt: context.now,
                     deadline: min(deadline, context.now + UInt64(wait)), completion: completion))

@@ -10,18 +10,18 @@ final class Peers {
 
     /// A peer that disconnected less than this many milliseconds ago may be restarting.
     private static let restartGraceMilliseconds: UInt64 = 5_000
-    private static let keptCapacity: Int = 512
+    private static let maximumRetainedCapacity: Int = 512
 
     let links: any PeerLinks
     private(set) var connected: Set<NodeID> = []
     /// The nodes that have stopped sending heartbeats to the controller: see `HeartbeatReply.silent`.
-    var silent: [NodeID] = []
+    var silentNodes: [NodeID] = []
     /// Peers that are shutting down.
     private(set) var stoppingNodes: Set<NodeID> = []
     /// The peers that are shutting down and no longer accept operations.
-    private var finished: Set<NodeID> = []
+    private var finishedNodes: Set<NodeID> = []
     private var disconnectedAt: [NodeID: UInt64] = [:]
-    private(set) var breaks = LinkBreaks()
+    private(set) var flappingDetector = FlappingDetector()
     private var backoff = LeadershipBackoff()
     /// The queued messages, with one entry for each peer that has been sent a message since it last disconnected. There
     /// are few peers, so a linear search is faster than hashing.
@@ -46,9 +46,9 @@ final class Peers {
     func connect(_ node: NodeID, now: UInt64) -> UInt64 {
         connected.insert(node)
         stoppingNodes.remove(node)
-        finished.remove(node)
+        finishedNodes.remove(node)
         disconnectedAt[node] = nil
-        return backoff.connected(node, now: now)
+        return backoff.recordConnection(node, now: now)
     }
 
     /// Records that the peer has disconnected.
@@ -56,24 +56,24 @@ final class Peers {
     ///   that this node does not wait for peers that are stopping at the same time.
     func disconnect(_ node: NodeID, isStopping: Bool, now: UInt64) {
         connected.remove(node)
-        breaks.note(node, now: now)
+        flappingDetector.recordDisconnection(node, now: now)
         outbox.removeAll { $0.node == node && $0.messages.isEmpty }
-        backoff.disconnected(node, isClean: stoppingNodes.contains(node), now: now)
+        backoff.recordDisconnection(node, isClean: stoppingNodes.contains(node), now: now)
         // If this node has lost all its peers, the fault is probably here, so the peers are not penalized.
         if connected.isEmpty { backoff.reset() }
-        finished.remove(node)
+        finishedNodes.remove(node)
         if !isStopping { stoppingNodes.remove(node) }
         disconnectedAt = disconnectedAt.filter { now < $0.value + Self.restartGraceMilliseconds }
         disconnectedAt[node] = now
     }
 
-    func noteLeaving(_ node: NodeID, hasFinished: Bool) {
+    func recordStopping(_ node: NodeID, hasFinished: Bool) {
         stoppingNodes.insert(node)
-        if hasFinished { finished.insert(node) }
+        if hasFinished { finishedNodes.insert(node) }
     }
 
     /// Whether the node accepts operations.
-    func acceptsOperations(_ node: NodeID) -> Bool { !finished.contains(node) }
+    func acceptsOperations(_ node: NodeID) -> Bool { !finishedNodes.contains(node) }
 
     func mayBeRestarting(_ node: NodeID, now: UInt64) -> Bool {
         !stoppingNodes.contains(node) && disconnectedAt[node].map { now < $0 + Self.restartGraceMilliseconds } == true
@@ -91,7 +91,7 @@ final class Peers {
         outbox[index].messages.append(message)
     }
 
-    func broadcast(_ notice: Notice) {
+    func broadcast(_ notice: PeerNotice) {
         for peer in connected.sorted() { post(notice.message, to: peer) }
     }
 
@@ -99,13 +99,14 @@ final class Peers {
         for index in outbox.indices where !outbox[index].messages.isEmpty {
             links.send(outbox[index].messages, to: outbox[index].node)
             // The link has usually written the messages by now, so the array's memory can be reused.
-            outbox[index].messages.removeAll(keepingCapacity: outbox[index].messages.capacity <= Self.keptCapacity)
+            outbox[index].messages.removeAll(
+                keepingCapacity: outbox[index].messages.capacity <= Self.maximumRetainedCapacity)
         }
     }
 
     /// Returns a description of each violated invariant. Call it at the end of a turn.
     func checkInvariants() -> [String] {
         (outbox.allSatisfy(\.messages.isEmpty) ? [] : ["messages are left in the outbox"])
-            + (finished.isSubset(of: stoppingNodes) ? [] : ["a peer has finished without leaving"])
+            + (finishedNodes.isSubset(of: stoppingNodes) ? [] : ["a peer has finished without leaving"])
     }
 }

@@ -22,7 +22,7 @@ struct PendingPeerRequests {
     }
 
     /// Completes the request with this ID. Returns `false` if no such request is pending.
-    mutating func take(_ reply: PeerReply, to id: UInt64) -> Bool {
+    mutating func complete(_ reply: PeerReply, id: UInt64) -> Bool {
         guard !pending.isEmpty, let peerRequest = pending.removeValue(forKey: id) else { return false }
         peerRequest.completion(reply)
         return true
@@ -33,10 +33,10 @@ struct PendingPeerRequests {
     /// Abandons the requests to a peer whose link broke.
     mutating func peerDisconnected(_ node: NodeID) { abandon { $0.node == node } }
 
-    mutating func end() { abandon { _ in true } }
+    mutating func abandonAll() { abandon { _ in true } }
 
-    private mutating func abandon(_ isLost: (PendingRequest) -> Bool) {
-        for id in pending.filter({ isLost($0.value) }).keys.sorted() {
+    private mutating func abandon(_ shouldAbandon: (PendingRequest) -> Bool) {
+        for id in pending.filter({ shouldAbandon($0.value) }).keys.sorted() {
             pending.removeValue(forKey: id)?.completion(nil)
         }
     }

@@ -10,27 +10,28 @@ final class ExpiryQueue {
     static let maximumRetries = 30
 
     /// The key prefixes whose expiry an application has delayed. Such a key is not deleted at its expiry time, and
-    /// `next` returns it again a second later.
+    /// `takeExpired` returns it again a second later.
     var holds = ExpiryHolds()
     private let capacity: Int
     private var entries: [Key: (slot: UInt64, retries: Int)] = [:]
     private(set) var slots: [UInt64: Set<Key>] = [:]
-    /// The remaining keys of the slot that `next` has taken out of `slots`. Their records may have been replaced since.
-    private var due: ArraySlice<Key> = []
-    private var dueSlot: UInt64 = 0
-    /// A lower bound of all slot numbers. `latest` is an upper bound.
-    private var earliest = UInt64.max
-    private var latest: UInt64 = 0
+    /// The remaining keys of the slot that `takeExpired` has taken out of `slots`. Their records may have been replaced
+    /// since.
+    private var expiringKeys: ArraySlice<Key> = []
+    private var expiringSlot: UInt64 = 0
+    /// A lower bound of all slot numbers. `latestSlot` is an upper bound.
+    private var earliestSlot = UInt64.max
+    private var latestSlot: UInt64 = 0
 
     init(capacity: Int = 131_072) { self.capacity = capacity }
 
     /// Updates the queue after `record` has replaced the key's previous record.
-    func stored(_ key: Key, _ record: Record) {
+    func update(_ key: Key, _ record: Record) {
         if !entries.isEmpty { remove(key) }
         guard record.expiresAt != 0, !record.isTombstone else { return }
         let slot = record.expiresAt / Self.slotMilliseconds + 1
         if entries.count >= capacity {
-            guard slot < latest else { return }
+            guard slot < latestSlot else { return }
             evictLatest()
         }
         insert(key, slot: slot, retries: 0)
@@ -38,31 +39,31 @@ final class ExpiryQueue {
 
     /// Returns up to `limit` expired keys of the earliest slot, or `nil` if no slot has expired. Each key is returned
     /// again every second until its record is replaced, because its partition may have no leader now.
-    func next(at time: UInt64, limit: Int) -> [(key: Key, retries: Int)]? {
-        let now = time / Self.slotMilliseconds
-        guard !due.isEmpty || takeSlot(upTo: now) else { return nil }
+    func takeExpired(at time: UInt64, limit: Int) -> [(key: Key, retries: Int)]? {
+        let currentSlot = time / Self.slotMilliseconds
+        guard !expiringKeys.isEmpty || takeSlot(upTo: currentSlot) else { return nil }
         var expired: [(key: Key, retries: Int)] = []
-        while expired.count < limit, let key = due.popFirst() {
-            guard let entry = entries[key], entry.slot == dueSlot else { continue }
+        while expired.count < limit, let key = expiringKeys.popFirst() {
+            guard let entry = entries[key], entry.slot == expiringSlot else { continue }
             remove(key)
             if entry.retries < Self.maximumRetries {
-                insert(key, slot: now + Self.retryInterval / Self.slotMilliseconds, retries: entry.retries + 1)
+                insert(key, slot: currentSlot + Self.retryInterval / Self.slotMilliseconds, retries: entry.retries + 1)
             }
             expired.append((key, entry.retries))
         }
         // An empty slice still retains its keys.
-        if due.isEmpty { due = [] }
+        if expiringKeys.isEmpty { expiringKeys = [] }
         return expired
     }
 
     private func takeSlot(upTo now: UInt64) -> Bool {
-        guard earliest <= now else { return false }
-        if now - earliest > UInt64(slots.count) { earliest = slots.keys.min() ?? .max }
-        while earliest <= now, slots[earliest] == nil { earliest += 1 }
-        guard earliest <= now, let keys = slots.removeValue(forKey: earliest) else { return false }
+        guard earliestSlot <= now else { return false }
+        if now - earliestSlot > UInt64(slots.count) { earliestSlot = slots.keys.min() ?? .max }
+        while earliestSlot <= now, slots[earliestSlot] == nil { earliestSlot += 1 }
+        guard earliestSlot <= now, let keys = slots.removeValue(forKey: earliestSlot) else { return false }
         // Sorted, so that simulations are repeatable.
-        due = ArraySlice(keys.sorted())
-        dueSlot = earliest
+        expiringKeys = ArraySlice(keys.sorted())
+        expiringSlot = earliestSlot
         return true
     }
 
@@ -78,7 +79,7 @@ final class ExpiryQueue {
     private func insert(_ key: Key, slot: UInt64, retries: Int) {
         entries[key] = (slot, retries)
         slots[slot, default: []].insert(key)
-        (earliest, latest) = (min(earliest, slot), max(latest, slot))
+        (earliestSlot, latestSlot) = (min(earliestSlot, slot), max(latestSlot, slot))
     }
 
     /// Evicts the keys that expire last. It frees an eighth of the queue, which amortizes the sort.
@@ -87,6 +88,6 @@ final class ExpiryQueue {
         while entries.count > capacity / 8 * 7, let slot = order.popLast() {
             for key in slots.removeValue(forKey: slot) ?? [] { entries[key] = nil }
         }
-        latest = order.last ?? 0
+        latestSlot = order.last ?? 0
     }
 }

@@ -11,8 +11,8 @@ final class IntegrityChecker {
     /// Corrupt replicas that have not been rebuilt from peers.
     private(set) var quarantined: Set<PartitionID> = []
     /// How many times a replica has been quarantined since the process started.
-    private(set) var quarantines: UInt64 = 0
-    private(set) var corruptRecords: UInt64 = 0
+    private(set) var quarantineCount: UInt64 = 0
+    private(set) var corruptRecordCount: UInt64 = 0
     private(set) var lastScrub: ScrubPass?
     private(set) var followUp = QuarantineFollowUp()
 
@@ -27,11 +27,11 @@ final class IntegrityChecker {
     /// compares digests. If this node is the leader, it queries its followers for the record immediately.
     /// - Parameter isCurrent: whether the error occurred in this turn, so that the record cannot have been replaced
     ///   since.
-    func foundCorrupt(_ partition: PartitionID, _ key: Key, _ error: StorageError, isCurrent: Bool = false) {
+    func handleCorruptRecord(_ partition: PartitionID, _ key: Key, _ error: StorageError, isCurrent: Bool = false) {
         guard let replica = replicas[partition], replica.machine.isMember, isCurrent || isCorruptNow(partition, key)
         else { return }
         if replica.markCorrupt(key) {
-            corruptRecords += 1
+            corruptRecordCount += 1
             context.logger.warning(
                 "corrupt record found: it will be repaired from another replica",
                 metadata: ["kv.partition": "\(partition)", "code": "\(error.code.rawValue)"])
@@ -43,7 +43,7 @@ final class IntegrityChecker {
         let isForeign = key.partition(of: context.settings.partitions) != partition
         // A repaired record can be found corrupt again, because a backend may skip the repair's write. SQLite does so
         // when the page in its cache already has those bytes.
-        let hasRecurred = replica.store.corrupt.replaced.contains(key)
+        let hasRecurred = replica.store.corruptKeys.replaced.contains(key)
         let hasPeers = replica.machine.state.membership.everyone.count > 1
         replicas.step(partition, (isForeign || hasRecurred) && hasPeers ? .corrupt : .corruptRecord(key))
     }
@@ -61,7 +61,7 @@ final class IntegrityChecker {
 
     /// Handles a key that the scrub's scan returned but a lookup did not find. Repeats the scan and the lookup on the
     /// core, where no purge can run between them, and quarantines the replica if they still disagree.
-    func foundUnreachable(_ key: Key, by request: ScanRequest) {
+    func handleFailedLookup(_ key: Key, by request: ScanRequest) {
         let (partition, storage) = (request.partition, context.storage)
         guard let replica = replicas[partition], replica.machine.isMember, !replica.machine.isQuarantined else {
             return
@@ -76,7 +76,7 @@ final class IntegrityChecker {
         }
     }
 
-    func finishedScrub(_ pass: ScrubPass) {
+    func recordScrubPass(_ pass: ScrubPass) {
         lastScrub = pass
         context.logger.log(
             level: pass.corrupt == 0 && pass.unreadable == 0 ? .debug : .notice, "scrub finished",
@@ -91,12 +91,12 @@ final class IntegrityChecker {
     /// Makes the replica compare its records with its digest, which it can do while writes continue.
     func checkIntegrity(_ partition: PartitionID, isUrgent: Bool) {
         guard let replica = replicas[partition], replica.machine.isMember else { return }
-        let restarts = isUrgent && !replica.machine.isQuarantined && replica.machine.integrityWork != .urgent
-        replicas.step(partition, .beginIntegrityCheck(isUrgent: restarts))
+        let shouldRestart = isUrgent && !replica.machine.isQuarantined && replica.machine.integrityWork != .urgent
+        replicas.step(partition, .beginIntegrityCheck(isUrgent: shouldRestart))
     }
 
-    func plan() {
-        if !followUp.isIdle { followQuarantines() }
+    func planChecks() {
+        if !followUp.isIdle { followUpOnQuarantines() }
         scheduler.plan(replicas.all.lazy.map { ($0.partition, $0.machine.integrityWork) })
     }
 
@@ -114,21 +114,21 @@ final class IntegrityChecker {
     // MARK: Quarantines
 
     /// Logs the start and the end of a quarantine. Returns whether a quarantine has just started.
-    func noteQuarantine(of replica: LocalReplica) -> Bool {
+    func updateQuarantine(of replica: LocalReplica) -> Bool {
         let (partition, logger) = (replica.partition, context.logger)
         if let error = replica.takeStoreFailure() {
             logger.error("failed to read a replica", metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
         }
         guard replica.machine.isQuarantined else {
             if quarantined.remove(partition) != nil {
-                followUp.noteQuarantineEnded(partition)
+                followUp.recordQuarantineEnd(partition)
                 logger.notice("quarantine ended", metadata: ["kv.partition": "\(partition)"])
             }
             return false
         }
         guard quarantined.insert(partition).inserted else { return false }
-        quarantines += 1
-        followUp.noteQuarantine(now: context.now)
+        quarantineCount += 1
+        followUp.recordQuarantine(now: context.now)
         logger.error(
             "replica quarantined: its records differ from its digest", metadata: ["kv.partition": "\(partition)"])
         return true
@@ -136,7 +136,7 @@ final class IntegrityChecker {
 
     /// Starts and tracks the checks of the other replicas after repeated quarantines. The scrub would take hours to
     /// find the other corrupt replicas of a large node.
-    private func followQuarantines() {
+    private func followUpOnQuarantines() {
         let trusted = replicas.all.lazy.filter { $0.machine.isMember && !$0.machine.isQuarantined }
         for partition in followUp.takeChecks(of: trusted.map(\.partition)) {
             checkIntegrity(partition, isUrgent: true)
@@ -148,5 +148,5 @@ final class IntegrityChecker {
         }
     }
 
-    func forgetQuarantines() { (quarantined, followUp) = ([], QuarantineFollowUp()) }
+    func resetQuarantines() { (quarantined, followUp) = ([], QuarantineFollowUp()) }
 }

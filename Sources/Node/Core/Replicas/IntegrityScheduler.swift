@@ -14,10 +14,10 @@ struct IntegrityScheduler {
     private var nextUrgentScanAt: UInt64 = 0
     private var nextBackgroundScanAt: UInt64 = 0
     /// The round-robin index into the queue of partitions, so that an unreadable partition does not block the rest.
-    private var turn = 0
+    private var roundRobinIndex = 0
     /// The time slice that is waiting for its page to be prefetched, if any. The wait counts as scan time, because the
     /// prefetch occupies the disk.
-    private var suspended: (began: UInt64, fetches: [Fetch])?
+    private var suspendedSlice: (began: UInt64, fetches: [Fetch])?
 
     init(clock: NodeClock) { self.clock = clock }
 
@@ -30,7 +30,7 @@ struct IntegrityScheduler {
             if work == .urgent { urgent.append(partition) }
             if work == .background { background.append(partition) }
         }
-        if isIdle { suspended = nil }
+        if isIdle { suspendedSlice = nil }
     }
 
     /// Scans for one time slice, if one is due. Scans that a request waits for get up to 80% of the time. Background
@@ -40,18 +40,20 @@ struct IntegrityScheduler {
     mutating func run(hasNoClientLoad: Bool, scan: (PartitionID) -> (IntegrityWork, [Fetch])) {
         var now = clock.monotonicNanoseconds()
         let isUrgent = !urgent.isEmpty
-        guard suspended?.fetches.allSatisfy(\.isDone) ?? (now >= (isUrgent ? nextUrgentScanAt : nextBackgroundScanAt))
+        guard
+            suspendedSlice?.fetches.allSatisfy(\.isDone)
+                ?? (now >= (isUrgent ? nextUrgentScanAt : nextBackgroundScanAt))
         else { return }
-        if suspended == nil { turn += 1 }
-        let began = suspended.take()?.began ?? now
-        let slice: UInt64 = isUrgent ? 8_000_000 : hasNoClientLoad ? 3_000_000 : 300_000
+        if suspendedSlice == nil { roundRobinIndex += 1 }
+        let began = suspendedSlice.take()?.began ?? now
+        let sliceNanoseconds: UInt64 = isUrgent ? 8_000_000 : hasNoClientLoad ? 3_000_000 : 300_000
         var queue = isUrgent ? urgent : background
         for _ in 0..<Self.maximumPages where !queue.isEmpty {
-            let (work, fetches) = scan(queue[turn % queue.count])
-            if work == .none { queue.remove(at: turn % queue.count) }
-            if !fetches.isEmpty { suspended = (began, fetches) }
+            let (work, fetches) = scan(queue[roundRobinIndex % queue.count])
+            if work == .none { queue.remove(at: roundRobinIndex % queue.count) }
+            if !fetches.isEmpty { suspendedSlice = (began, fetches) }
             now = clock.monotonicNanoseconds()
-            guard suspended == nil, now - began < slice else { break }
+            guard suspendedSlice == nil, now - began < sliceNanoseconds else { break }
         }
         if isUrgent {
             (urgent, nextUrgentScanAt) = (queue, now + (now - began) / 4)

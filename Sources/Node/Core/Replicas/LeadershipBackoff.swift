@@ -11,35 +11,38 @@ struct LeadershipBackoff {
     }
 
     /// The delay after the second failure. It doubles with each further failure.
-    private static let initialMilliseconds: UInt64 = 10_000
-    private static let maximumMilliseconds: UInt64 = 60_000
+    private static let initialDelayMilliseconds: UInt64 = 10_000
+    private static let maximumDelayMilliseconds: UInt64 = 60_000
     /// Failures are forgotten once the peer has stayed connected for this long beyond its delay.
     private static let stableMilliseconds: UInt64 = 60_000
     /// A gap of this length between turns counts as a pause of this node, which may make peers close their links.
     private static let pauseMilliseconds: UInt64 = 500
+    /// How long after a pause disconnections are ignored: the time that this node takes to notice the closed links.
     private static let graceMilliseconds: UInt64 = 2_000
 
     private var peers: [NodeID: Peer] = [:]
-    private var lastTurn: UInt64?
-    private var graceEnd: UInt64 = 0
+    private var lastTurnAt: UInt64?
+    private var graceEndsAt: UInt64 = 0
 
     /// Detects that this node was paused. Links that close because of the pause do not count against the peers.
     mutating func beginTurn(now: UInt64) {
-        if let lastTurn, now >= lastTurn + Self.pauseMilliseconds { graceEnd = now + Self.graceMilliseconds }
-        lastTurn = now
+        if let lastTurnAt, now >= lastTurnAt + Self.pauseMilliseconds { graceEndsAt = now + Self.graceMilliseconds }
+        lastTurnAt = now
     }
 
     /// Records a disconnection.
     /// - Parameter isClean: whether the peer announced its shutdown.
-    mutating func disconnected(_ node: NodeID, isClean: Bool, now: UInt64) {
+    mutating func recordDisconnection(_ node: NodeID, isClean: Bool, now: UInt64) {
         peers = peers.filter { _, peer in now < (peer.connectedAt ?? now) + peer.delay + Self.stableMilliseconds }
-        guard isClean || now >= graceEnd else { return }
-        let delay = peers[node].map { min(max(2 * $0.delay, Self.initialMilliseconds), Self.maximumMilliseconds) }
+        guard isClean || now >= graceEndsAt else { return }
+        let delay = peers[node].map {
+            min(max(2 * $0.delay, Self.initialDelayMilliseconds), Self.maximumDelayMilliseconds)
+        }
         peers[node] = isClean ? nil : Peer(delay: delay ?? 0)
     }
 
     /// Records a connection, and returns the peer's delay in milliseconds.
-    mutating func connected(_ node: NodeID, now: UInt64) -> UInt64 {
+    mutating func recordConnection(_ node: NodeID, now: UInt64) -> UInt64 {
         peers[node]?.connectedAt = now
         return peers[node]?.delay ?? 0
     }

@@ -41,14 +41,15 @@ final class LocalReplica {
     }
 
     func dropBackup(_ rank: BackupRank) { machine.dropBackup(rank) }
-    func verifyReads(_ isEnabled: Bool) { machine.verifiesReads = isEnabled }
-    func sendApply(_ isEnabled: Bool) { machine.sendsApply = isEnabled }
-    func note(fullNodes: [NodeID]) { machine.fullNodes = fullNodes }
-    func delayClosing(_ isDelayed: Bool) { machine.delayClosing(isDelayed) }
-    func transferLogs(_ isEnabled: Bool) { machine.transfersLogs = isEnabled }
+    func setVerifiesReads(_ isEnabled: Bool) { machine.verifiesReads = isEnabled }
+    func setSendsApply(_ isEnabled: Bool) { machine.sendsApply = isEnabled }
+    func update(fullNodes: [NodeID]) { machine.fullNodes = fullNodes }
+    /// While `isDelayed` is set, a leader that plans to step down does not do so before its deadline.
+    func delayClosing(_ isDelayed: Bool) { machine.delayStepDown(isDelayed) }
+    func setTransfersLogs(_ isEnabled: Bool) { machine.transfersLogs = isEnabled }
 
     /// Marks the key's record as corrupt. Returns whether the key was newly marked.
-    func markCorrupt(_ key: Key) -> Bool { turn.store.corrupt.insert(key) }
+    func markCorrupt(_ key: Key) -> Bool { turn.store.corruptKeys.insert(key) }
     func takeStoreFailure() -> StorageError? { turn.store.failure.take() }
     func clearQuarantine() { turn.store.save(quarantine: nil) }
 }

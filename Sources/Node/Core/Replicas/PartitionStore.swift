@@ -13,15 +13,16 @@ struct PartitionStore: ReplicaStore {
     private let budget: ScanBudget
     private let expiries: ExpiryQueue
     /// The journal position of the most recently saved state.
-    private var savedAt: UInt64 = 0
+    private var savedStatePosition: UInt64 = 0
     /// Corrupt records that the scrub or a listing found and that have not been replaced yet.
-    var corrupt = CorruptKeys()
+    var corruptKeys = CorruptKeys()
     /// The number of corrupt records that have been replaced since startup.
-    private(set) var replacedCorrupt: UInt64 = 0
+    private(set) var repairedRecordCount: UInt64 = 0
     /// The progress of walks (key-by-key comparisons with other replicas), for display only.
-    let walkCount = WalkCount()
+    let walkCount = WalkProgressCounter()
     /// The earliest time to log an unavailable backend again, in milliseconds of the storage's clock.
     private var nextLogAt: UInt64 = 0
+    /// The version that was saved when the replica was quarantined; `nil` if it is not quarantined.
     private(set) var quarantine: Version?
     /// The last storage error in a non-throwing method. It is kept until the core has logged it.
     var failure: StorageError?
@@ -49,11 +50,11 @@ struct PartitionStore: ReplicaStore {
 
     var state: PartitionState { storage.state(of: partition) }
     var newest: Version { storage.newest(of: partition) }
-    var isStateDurable: Bool { storage.durable >= savedAt }
+    var isStateDurable: Bool { storage.durable >= savedStatePosition }
     var digest: PartitionDigest {
         var digest = storage.digest(of: partition)
         // The digest is a sum, so the order of the keys does not matter.
-        for key in corrupt.keys { digest.update(key, from: nil, to: .zero, seed: digestSeed) }
+        for key in corruptKeys.keys { digest.update(key, from: nil, to: .zero, seed: digestSeed) }
         return digest
     }
     var digestSeed: UInt64 { storage.digestSeed }
@@ -70,11 +71,11 @@ struct PartitionStore: ReplicaStore {
 
     func version(of key: Key) -> Found<Version> {
         // The corruption may be in the record's header.
-        if corrupt.contains(key) { return .corrupt }
+        if corruptKeys.contains(key) { return .corrupt }
         do {
             return try storage.version(partition, key).map { .found($0) } ?? .absent
         } catch {
-            return error.code == .damaged || corrupt.contains(key) ? .corrupt : .unreadable
+            return error.code == .damaged || corruptKeys.contains(key) ? .corrupt : .unreadable
         }
     }
 
@@ -82,12 +83,12 @@ struct PartitionStore: ReplicaStore {
         do {
             return try storage.read(partition, key).map { .found($0) } ?? .absent
         } catch {
-            return error.code == .damaged || corrupt.contains(key) ? .corrupt : .unreadable
+            return error.code == .damaged || corruptKeys.contains(key) ? .corrupt : .unreadable
         }
     }
 
     mutating func put(_ key: Key, _ record: Record, replacing held: Found<Version>) {
-        expiries.stored(key, record)
+        expiries.update(key, record)
         switch held {
         case .found(let old): storage.put(partition, key, record, replacing: old)
         case .absent: storage.put(partition, key, record, replacing: nil)
@@ -98,21 +99,22 @@ struct PartitionStore: ReplicaStore {
     /// Overwrites a corrupt or unreadable record. If the replaced version is wrong or unreadable, the digest stops
     /// matching the records and the replica is rebuilt. Recomputing the digest instead would hide any other loss.
     private mutating func replaceCorrupt(_ key: Key, _ record: Record) {
-        _ = corrupt.remove(key)
-        let held: Version?
+        _ = corruptKeys.remove(key)
+        let storedVersion: Version?
         do {
-            held = try storage.version(partition, key)
+            storedVersion = try storage.version(partition, key)
         } catch {
-            guard !error.isTemporary else { return storage.putUnsettled(partition, key, record) }
-            held = .zero
+            guard !error.isTemporary else { return storage.putDeferringLookup(partition, key, record) }
+            storedVersion = .zero
         }
-        if held != nil { replacedCorrupt += 1 }
-        storage.put(partition, key, record, replacing: held)
+        if storedVersion != nil { repairedRecordCount += 1 }
+        storage.put(partition, key, record, replacing: storedVersion)
     }
 
+    /// Looks up the version that an earlier `put` replaced while the backend was unavailable, and corrects the digest.
     mutating func settleReplacement() -> (key: Key, replaced: Version?)? {
         do {
-            return try storage.settle(partition)
+            return try storage.resolveDeferredLookup(partition)
         } catch {
             if storage.nowMilliseconds >= nextLogAt {
                 (failure, nextLogAt) = (error, storage.nowMilliseconds + 10_000)
@@ -122,13 +124,13 @@ struct PartitionStore: ReplicaStore {
     }
 
     mutating func purge(_ key: Key, replacing old: Version) {
-        _ = corrupt.remove(key)
+        _ = corruptKeys.remove(key)
         storage.purge(partition, key, replacing: old)
     }
 
     mutating func save(_ state: PartitionState) {
         storage.save(partition, state)
-        savedAt = storage.appended
+        savedStatePosition = storage.appended
     }
 
     mutating func save(_ register: Register) { storage.save(partition, register) }
@@ -138,6 +140,7 @@ struct PartitionStore: ReplicaStore {
         storage.saveNodeMetadata(quarantineName, quarantine.map { Array($0.description.utf8) })
     }
 
+    /// Recomputes the digest from the remaining records, which erases the evidence of a loss.
     mutating func acceptLoss() {
         do {
             try storage.recomputeDigest(of: partition)
@@ -147,9 +150,9 @@ struct PartitionStore: ReplicaStore {
     }
 
     mutating func wipe() {
-        corrupt.removeAll()
+        corruptKeys.removeAll()
         storage.wipe(partition, keeping: state)
-        savedAt = storage.appended
+        savedStatePosition = storage.appended
     }
 
     func lastChanges(limit: Int) -> [RecentVersions.Entry] {
@@ -157,22 +160,22 @@ struct PartitionStore: ReplicaStore {
         return versions.suffix(limit).map { RecentVersions.Entry(key: $0.key, version: $0.version) }
     }
 
-    var hasTimeForScans: Bool { budget.hasTime && storage.prefetcher.queuedScans < Self.maximumDeferrableScans }
+    var hasTimeForScans: Bool { budget.hasTime && storage.prefetcher.queuedScanCount < Self.maximumDeferrableScans }
     var hasTimeInTurn: Bool { budget.hasTimeInTurn() }
     var isPrefetching: Bool { storage.prefetcher.hasMisses }
-    var awaitsFlush: Bool { storage.isFarAheadOfFreeSpace }
+    var awaitsFlush: Bool { storage.isFarOverUnflushedLimit }
 
     func canStoreOnFullDisk(bytes: Int) -> Bool {
         // The ballast, which is disk space reserved for a full disk, covers small writes.
         bytes <= storage.reserveUnit / 4
-            || bytes + storage.unapplied.bytes { other, _ in other != partition }
+            || bytes + storage.unappliedWrites.bytes { other, _ in other != partition }
                 <= storage.freeSpace?.journalBytesForValues ?? 0
     }
 
     func prefetch(_ key: Key, value: Bool) -> Bool { storage.prefetch(partition, key, value: value, lane: .bulk) }
 
     func versions(after: Key?, through last: Key?, limit: Int) -> Found<WalkPage> {
-        guard storage.isSettled(partition) else { return .unreadable }
+        guard storage.hasNoDeferredLookups(partition) else { return .unreadable }
         let began = budget.now
         defer { budget.charge(since: began) }
         var page = WalkPage(entries: [], next: after)
@@ -194,19 +197,20 @@ struct PartitionStore: ReplicaStore {
         }
     }
 
+    /// Gives the page's known corrupt records the version `.zero`, and counts the page towards the walk's progress.
     func walked(_ page: WalkPage, after: Key?) -> WalkPage {
         var page = page
-        for index in page.entries.indices where corrupt.contains(page.entries[index].key) {
+        for index in page.entries.indices where corruptKeys.contains(page.entries[index].key) {
             page.entries[index].version = .zero
         }
-        walkCount.read(page, after: after)
+        walkCount.recordPage(page, after: after)
         return page
     }
 
     func tombstones(after: Key?, limit: Int) -> WalkPage? {
         // If the backend does not scan in key order, each page costs as much as scanning the whole partition, so fewer
         // and larger pages are cheaper.
-        let limit = storage.scansInOrder ? limit : max(limit, BackendLoad.scanRecords)
+        let limit = storage.scansInOrder ? limit : max(limit, BackendRequestLimits.scanRecords)
         let request = ScanRequest(partition: partition, after: after, limit: limit, values: false)
         let began = budget.now
         defer { budget.charge(since: began) }
@@ -218,7 +222,7 @@ struct PartitionStore: ReplicaStore {
             return nil  // The storage records the error. The tombstones stay.
         }
         let entries = page.entries.compactMap { entry -> WalkPage.Entry? in
-            guard let record = entry.record, record.isTombstone, !corrupt.contains(entry.key) else { return nil }
+            guard let record = entry.record, record.isTombstone, !corruptKeys.contains(entry.key) else { return nil }
             return WalkPage.Entry(key: entry.key, version: record.version)
         }
         return WalkPage(entries: entries, next: page.reach)

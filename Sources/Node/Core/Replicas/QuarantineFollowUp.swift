@@ -4,7 +4,7 @@ import KVProtocols
 /// node must not be reported as healthy until that work has finished.
 struct QuarantineFollowUp {
     /// Two quarantines within this many milliseconds suggest that the whole backend is affected.
-    private static let window: UInt64 = 3_600_000
+    private static let windowMilliseconds: UInt64 = 3_600_000
 
     /// The replicas that are being checked because other replicas on this node were corrupt.
     private(set) var checking: Set<PartitionID> = []
@@ -15,13 +15,13 @@ struct QuarantineFollowUp {
 
     var isIdle: Bool { !isCheckDue && checking.isEmpty && rebuilding.isEmpty }
 
-    mutating func noteQuarantine(now: UInt64) {
+    mutating func recordQuarantine(now: UInt64) {
         guard checking.isEmpty else { return }
-        if let last = lastQuarantineAt, now < last + Self.window { isCheckDue = true }
+        if let last = lastQuarantineAt, now < last + Self.windowMilliseconds { isCheckDue = true }
         lastQuarantineAt = now
     }
 
-    mutating func noteQuarantineEnded(_ partition: PartitionID) { rebuilding.insert(partition) }
+    mutating func recordQuarantineEnd(_ partition: PartitionID) { rebuilding.insert(partition) }
 
     /// Returns the replicas whose integrity check has to start now.
     mutating func takeChecks(of replicas: @autoclosure () -> [PartitionID]) -> [PartitionID] {

@@ -16,16 +16,16 @@ struct RepairLimiter {
 
     mutating func tick(_ replicas: Replicas, hasNoClientLoad: Bool, now: UInt64) {
         let (all, since) = (replicas.all, now - min(now, Self.repairTimeout))
-        var repairs = all.count { $0.machine.isRepairing(since: since) }
+        var repairCount = all.count { $0.machine.isRepairing(since: since) }
         for replica in all {
             let wasRepairing = replica.machine.isRepairing(since: since)
-            let isAllowed = wasRepairing || repairs < Self.maximumRepairs
+            let isAllowed = wasRepairing || repairCount < Self.maximumRepairs
             if lastInputs[Int(replica.partition.rawValue)] != (isAllowed, hasNoClientLoad) {
                 lastInputs[Int(replica.partition.rawValue)] = (isAllowed, hasNoClientLoad)
                 replicas.step(replica.partition, .repair(isAllowed: isAllowed, hasNoClientLoad: hasNoClientLoad))
             }
             replicas.step(replica.partition, .tick)
-            if !wasRepairing, replica.machine.isRepairing(since: since) { repairs += 1 }
+            if !wasRepairing, replica.machine.isRepairing(since: since) { repairCount += 1 }
         }
     }
 }

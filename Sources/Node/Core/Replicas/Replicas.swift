@@ -15,38 +15,41 @@ final class Replicas {
         var broadcast: (Input) -> Void = { _ in }
     }
 
-    private struct Addressed {
+    private struct LoopbackMessage {
         let partition: PartitionID
         let outgoing: Outgoing
     }
 
     /// How long to wait for a first connection to a peer. A link that never existed cannot break, so without this
     /// timeout a leader would rely on a peer that died before this node started.
-    private static let firstConnectionMilliseconds: UInt64 = 1_000
+    private static let firstConnectionTimeout: UInt64 = 1_000
     /// The maximum length of `continuations`. Further steps can be dropped, because state machines also retry on their
     /// timers.
     private static let maximumContinuations = 8_192
     private static let maximumAttempts = 4
 
     let traces = WriteTraces()
+    /// The keys that will expire next.
     let expiries = ExpiryQueue()
+    /// The keys that have expired, for the partitions' applications.
     let expirations: ExpirationLog = ExpirationLog()
     private let context: CoreContext
     private let cluster: ClusterState
     private let peers: Peers
     private let scanBudget: ScanBudget
     private var observers = Observers()
-    private var slots: [LocalReplica?]
+    private var replicasByPartition: [LocalReplica?]
     private var output = Output()
-    private var touched: [Int] = []
-    private var isTouched: [Bool]
+    /// The partitions whose state machines were stepped in this turn, and whose turn has not been ended yet.
+    private var steppedIndices: [Int] = []
+    private var wasStepped: [Bool]
     private var gate = DurabilityGate()
     private var syncDelay = SyncDelay()
     /// Messages from this node to itself, delivered within the same turn.
-    private var loopback: [Addressed] = []
+    private var loopback: [LoopbackMessage] = []
     /// The loopback messages that `endTurn` is delivering; empty at other times. It is swapped with `loopback`, so that
     /// both arrays keep their capacity.
-    private var delivering: [Addressed] = []
+    private var delivering: [LoopbackMessage] = []
     /// The steps that are waiting for a prefetch instead of blocking on a slow read. Each continues when its reads have
     /// finished.
     private var continuations = PrefetchQueue<(partition: PartitionID, input: Input, attempt: Int)>()
@@ -60,27 +63,29 @@ final class Replicas {
         self.cluster = cluster
         self.peers = peers
         scanBudget = ScanBudget(clock: context.clock)
-        slots = Array(repeating: nil, count: context.settings.partitions)
-        isTouched = Array(repeating: false, count: context.settings.partitions)
+        replicasByPartition = Array(repeating: nil, count: context.settings.partitions)
+        wasStepped = Array(repeating: false, count: context.settings.partitions)
     }
 
     /// The partition's replica; `nil` if this node has no state machine for the partition, or there is no such
     /// partition.
     subscript(partition: PartitionID) -> LocalReplica? {
-        Int(partition.rawValue) < slots.count ? slots[Int(partition.rawValue)] : nil
+        Int(partition.rawValue) < replicasByPartition.count ? replicasByPartition[Int(partition.rawValue)] : nil
     }
 
-    var all: [LocalReplica] { slots.compactMap { $0 } }
-    var partitions: [PartitionID] { slots.indices.map { PartitionID(UInt16($0)) } }
-    var droppedAcknowledgements: UInt64 { gate.dropped }
+    var all: [LocalReplica] { replicasByPartition.compactMap { $0 } }
+    var partitions: [PartitionID] { replicasByPartition.indices.map { PartitionID(UInt16($0)) } }
+    var droppedAcknowledgements: UInt64 { gate.droppedCount }
 
     // MARK: Membership
 
     /// Creates the state machine of every partition that this node is or was a replica of.
     func start(_ observers: Observers) {
         self.observers = observers
-        firstConnectionDeadline = context.now + Self.firstConnectionMilliseconds
-        for partition in partitions where context.storage.state(of: partition) != .empty { _ = create(partition) }
+        firstConnectionDeadline = context.now + Self.firstConnectionTimeout
+        for partition in partitions where context.storage.state(of: partition) != .empty {
+            _ = createReplica(partition)
+        }
         for partition in context.storage.inconsistentPartitions { step(partition, .corrupt) }
         if let map = cluster.map { install(map) }
     }
@@ -89,10 +94,10 @@ final class Replicas {
         // Quorum sizes come from the map, never from this node's configuration file. A leader that used different sizes
         // could mistake an uncommitted write for a committed one.
         stepAll(.policy(map.unsizedPolicy))
-        for replica in all { replica.verifyReads(verifiesReads) }
-        for replica in all { replica.transferLogs(transfersLogs) }
-        for replica in all { replica.sendApply(sendsApply) }
-        firstConnectionDeadline = context.now + Self.firstConnectionMilliseconds
+        for replica in all { replica.setVerifiesReads(verifiesReads) }
+        for replica in all { replica.setTransfersLogs(transfersLogs) }
+        for replica in all { replica.setSendsApply(sendsApply) }
+        firstConnectionDeadline = context.now + Self.firstConnectionTimeout
         for (partition, membership) in zip(partitions, map.partitions)
         where self[partition] != nil || membership.contains(cluster.me) {
             step(partition, .membership(membership))
@@ -104,7 +109,7 @@ final class Replicas {
         let storage = context.storage
         for partition in partitions {
             if self[partition]?.machine.isQuarantined == true { self[partition]?.clearQuarantine() }
-            slots[Int(partition.rawValue)] = nil
+            replicasByPartition[Int(partition.rawValue)] = nil
             guard storage.state(of: partition) != .empty || storage.digest(of: partition) != PartitionDigest() else {
                 continue
             }
@@ -115,19 +120,19 @@ final class Replicas {
         continuations = PrefetchQueue()
     }
 
-    func note(isDiskFull: Bool) {
+    func update(isDiskFull: Bool) {
         guard isDiskFull != self.isDiskFull else { return }
         self.isDiskFull = isDiskFull
         stepAll(.disk(isFull: isDiskFull))
     }
 
-    func note(fullNodes: [NodeID]) {
+    func update(fullNodes: [NodeID]) {
         guard fullNodes != self.fullNodes else { return }
         self.fullNodes = fullNodes
-        for replica in all { replica.note(fullNodes: fullNodes) }
+        for replica in all { replica.update(fullNodes: fullNodes) }
     }
 
-    func note(stoppingNodes: [NodeID]) {
+    func update(stoppingNodes: [NodeID]) {
         guard stoppingNodes != self.stoppingNodes else { return }
         self.stoppingNodes = stoppingNodes
         stepAll(.leaving(stoppingNodes))
@@ -147,15 +152,15 @@ final class Replicas {
 
     private var verifiesReads: Bool { context.settings.verifiesReads && cluster.level >= ClusterLevel.verification }
     private var transfersLogs: Bool { cluster.level >= ClusterLevel.watchContinuity }
-    private var sendsApply: Bool { cluster.level >= ClusterLevel.applyMarkers }
+    private var sendsApply: Bool { cluster.level >= ClusterLevel.applyMessages }
 
     private var unconnectedPeers: [NodeID] {
         (cluster.map?.nodes ?? []).map(\.id).filter { $0 != cluster.me && !peers.connected.contains($0) }
     }
 
-    private func create(_ partition: PartitionID) -> LocalReplica? {
+    private func createReplica(_ partition: PartitionID) -> LocalReplica? {
         let (index, identity) = (Int(partition.rawValue), cluster.identity)
-        guard index < slots.count, identity.node != NodeID(0) else { return nil }
+        guard index < replicasByPartition.count, identity.node != NodeID(0) else { return nil }
         let store = PartitionStore(
             partition: partition, storage: context.storage, budget: scanBudget, expiries: expiries)
         var machine = PartitionMachine(
@@ -169,7 +174,7 @@ final class Replicas {
         machine.sendsApply = sendsApply
         machine.fullNodes = fullNodes
         let replica = LocalReplica(machine: machine, store: store)
-        slots[index] = replica
+        replicasByPartition[index] = replica
         observers.status(replica)
         if isDiskFull { step(partition, .disk(isFull: true)) }
         if !stoppingNodes.isEmpty { step(partition, .leaving(stoppingNodes)) }
@@ -185,14 +190,14 @@ final class Replicas {
 
     /// Steps the partition's state machine, which is created when it is first needed.
     func step(_ partition: PartitionID, _ input: Input, attempt: Int = 1) {
-        guard let replica = self[partition] ?? create(partition) else { return }
-        if !traces.isEmpty { traces.noteStored(partition, input) }
+        guard let replica = self[partition] ?? createReplica(partition) else { return }
+        if !traces.isEmpty { traces.recordAcknowledgement(partition, input) }
         run(replica, input)
         if context.prefetcher.hasMisses { continueLater(partition, input, attempt: attempt) }
         let index = Int(partition.rawValue)
-        if !isTouched[index] {
-            isTouched[index] = true
-            touched.append(index)
+        if !wasStepped[index] {
+            wasStepped[index] = true
+            steppedIndices.append(index)
         }
     }
 
@@ -209,7 +214,7 @@ final class Replicas {
 
     func resumePrefetched() {
         var resumed: Set<PartitionID> = []
-        for (partition, input, attempt) in continuations.takeReady() where cluster.refusal == nil {
+        for (partition, input, attempt) in continuations.takeReady() where cluster.rejectionReason == nil {
             if case .message = input { step(partition, input, attempt: attempt) }
             if resumed.insert(partition).inserted { step(partition, .prefetched) }
         }
@@ -227,13 +232,13 @@ final class Replicas {
 
     private func run(_ replica: LocalReplica, _ input: Input) {
         guard context.storage.failure == nil else { return }
-        let before: UInt64 = context.storage.appended
+        let positionBeforeStep: UInt64 = context.storage.appended
         replica.step(input, now: context.now, into: &output)
         let partition = replica.partition
         for index in output.now.indices { dispatch(output.now[index].take(), of: partition) }
         if !output.afterPersist.isEmpty {
             let position = context.storage.appended
-            syncDelay.note(output, stagedAfter: before, upTo: position, now: context.now)
+            syncDelay.update(output, stagedAfter: positionBeforeStep, upTo: position, now: context.now)
             for index in output.afterPersist.indices {
                 let isDroppable: Bool = output.afterPersist[index].to != cluster.me
                 gate.hold(
@@ -253,7 +258,7 @@ final class Replicas {
 
     private func dispatch(_ outgoing: consuming Outgoing, of partition: PartitionID) {
         if outgoing.to == cluster.me {
-            loopback.append(Addressed(partition: partition, outgoing: outgoing))
+            loopback.append(LoopbackMessage(partition: partition, outgoing: outgoing))
         } else {
             peers.post(.machine(partition, outgoing.header, outgoing.takeMessage()), to: outgoing.to)
         }
@@ -262,21 +267,21 @@ final class Replicas {
     /// Releases the messages whose records became durable, and ends the turn of every state machine. Repeats until this
     /// produces no further work.
     func endTurn() {
-        releaseHeld()
-        while !loopback.isEmpty || !touched.isEmpty {
+        releaseDurableMessages()
+        while !loopback.isEmpty || !steppedIndices.isEmpty {
             swap(&loopback, &delivering)
-            for own in delivering {
-                step(own.partition, .message(from: cluster.me, own.outgoing.header, own.outgoing.message))
+            for message in delivering {
+                step(message.partition, .message(from: cluster.me, message.outgoing.header, message.outgoing.message))
             }
             delivering.removeAll(keepingCapacity: true)
-            for index in touched {
-                isTouched[index] = false
-                guard let replica = slots[index], replica.awaitsTurnEnd else { continue }
+            for index in steppedIndices {
+                wasStepped[index] = false
+                guard let replica = replicasByPartition[index], replica.awaitsTurnEnd else { continue }
                 run(replica, .turnEnd)
                 if context.prefetcher.hasMisses { continueLater(replica.partition, .turnEnd, attempt: 1) }
             }
-            touched.removeAll(keepingCapacity: true)
-            releaseHeld()
+            steppedIndices.removeAll(keepingCapacity: true)
+            releaseDurableMessages()
         }
         gate.resumeWaiters(durable: context.storage.durable)
     }
@@ -285,7 +290,7 @@ final class Replicas {
 
     /// Passes the staged entries to the journal, unless all of them may wait for a later sync.
     func commit() {
-        if syncDelay.isDue(appended: context.storage.appended, now: context.now) { context.storage.commit() }
+        if syncDelay.shouldSync(appended: context.storage.appended, now: context.now) { context.storage.commit() }
     }
 
     /// Calls `completion` with `true` once all writes staged for the journal so far are durable, or with `false` if the
@@ -300,12 +305,12 @@ final class Replicas {
     }
 
     /// Drops the held messages and cancels the waits, because nothing may be acknowledged after a journal failure.
-    func journalFailed() {
+    func handleJournalFailure() {
         gate.dropMessages()
         cancelDurabilityWaits()
     }
 
-    private func releaseHeld() {
+    private func releaseDurableMessages() {
         let durable = context.storage.durable
         while var held = gate.release(upTo: durable) { dispatch(held.outgoing.take(), of: held.partition) }
     }
@@ -313,7 +318,7 @@ final class Replicas {
     /// Returns a description of each violated invariant. Call it at the end of a turn.
     func checkInvariants() -> [String] {
         var violations = gate.checkInvariants(durable: context.storage.durable, appended: context.storage.appended)
-        if !loopback.isEmpty || isTouched.contains(true) { violations.append("a machine's turn has not ended") }
+        if !loopback.isEmpty || wasStepped.contains(true) { violations.append("a machine's turn has not ended") }
         for replica in all {
             violations += replica.machine.checkInvariants().map { "partition \(replica.partition): \($0)" }
         }

@@ -4,39 +4,40 @@ import KVStorage
 /// scans, which would block a node with a slow backend for seconds. Confined to the core's thread.
 final class ScanBudget {
     /// Scans get one part in this many of the core's time, in bursts of up to 100 ms.
-    private static let share: UInt64 = 4
-    private static let burst: UInt64 = 100_000_000
-    private static let maximumDebt: UInt64 = 2_000_000_000
+    private static let shareDivisor: UInt64 = 4
+    private static let burstNanoseconds: UInt64 = 100_000_000
+    private static let maximumDebtNanoseconds: UInt64 = 2_000_000_000
     /// The time for deferrable work in one turn, in nanoseconds. It is short enough for heartbeats even if the node
     /// gets only a fraction of a CPU.
     private static let turnSlice: UInt64 = 25_000_000
 
     private let clock: NodeClock
     /// The time at which the budget will have recovered from the scans so far, in nanoseconds.
-    private var paidAt: UInt64 = 0
-    private var sliceEnd: UInt64?
+    private var recoveredAt: UInt64 = 0
+    private var sliceEndsAt: UInt64?
 
     init(clock: NodeClock = .system) { self.clock = clock }
 
     var now: UInt64 { clock.monotonicNanoseconds() }
-    var hasTime: Bool { paidAt < now + Self.burst * (Self.share - 1) }
+    var hasTime: Bool { recoveredAt < now + Self.burstNanoseconds * (Self.shareDivisor - 1) }
 
     /// Whether deferrable work may continue in this turn. The time slice starts with the first call, so the work makes
     /// progress however long the turn's requests have taken.
     func hasTimeInTurn() -> Bool {
-        guard let sliceEnd else {
-            sliceEnd = now + Self.turnSlice
+        guard let sliceEndsAt else {
+            sliceEndsAt = now + Self.turnSlice
             return true
         }
-        return now < sliceEnd
+        return now < sliceEndsAt
     }
 
-    func beginTurn() { sliceEnd = nil }
+    func beginTurn() { sliceEndsAt = nil }
 
     /// Accounts for a scan that ends now.
     func charge(since began: UInt64) {
         let now = now
         // The debt is capped because urgent scans ignore the budget, and must not block deferrable scans for long.
-        paidAt = min(max(paidAt, began) + (now - began) * Self.share, now + Self.maximumDebt)
+        recoveredAt = min(
+            max(recoveredAt, began) + (now - began) * Self.shareDivisor, now + Self.maximumDebtNanoseconds)
     }
 }

@@ -13,7 +13,7 @@ struct Detours {
     /// For each partition, a peer that recently knew its leader, and the time at which that entry expires.
     private var relays: [Int: (node: NodeID, until: UInt64)] = [:]
 
-    mutating func note(_ node: NodeID, knowsLeaderOf partition: Int, now: UInt64) {
+    mutating func recordRelay(_ node: NodeID, knowsLeaderOf partition: Int, now: UInt64) {
         relays[partition] = (node, now + Self.relayLifetimeMilliseconds)
     }
 
@@ -25,9 +25,9 @@ struct Detours {
         guard isAllowed(for: operation, in: view), let map = view.map, let since = operation.waitingSince,
             view.now >= since + timeoutMilliseconds
         else { return nil }
-        let others = map.partitions[Int(operation.partition.rawValue)].members.filter { $0 != view.me }
+        let otherReplicas = map.partitions[Int(operation.partition.rawValue)].members.filter { $0 != view.me }
         // With a link to every replica, this node would learn of a leader directly.
-        return others.allSatisfy(view.isConnected) ? nil : others.first(where: view.isConnected)
+        return otherReplicas.allSatisfy(view.isConnected) ? nil : otherReplicas.first(where: view.isConnected)
     }
 
     /// The peer that recently knew the leader and should forward the operation; `nil` once this node can reach the

@@ -34,7 +34,7 @@ final class LocalReads {
 
     /// Once a turn has taken this long, further pages wait for the next turn, so that heartbeats can be handled between
     /// pages.
-    private static let pageTurnMilliseconds: UInt64 = 20
+    private static let pageBudgetMilliseconds: UInt64 = 20
 
     private let context: CoreContext
     private let replicas: Replicas
@@ -42,12 +42,12 @@ final class LocalReads {
     private let integrityChecker: IntegrityChecker
     private var waiting: [(job: Job, attempt: Int, fetches: [Fetch])] = []
     /// The page requests that wait for a later turn, oldest first.
-    private var postponed: [Job] = []
+    private var postponedPageRequests: [Job] = []
     /// The page requests that this node has received as a leader in the current turn.
-    private var arrived: [Job] = []
+    private var newPageRequests: [Job] = []
     private var barriers = PageBarriers()
     /// When the last turn that scanned a page began.
-    private var pageTurn: UInt64?
+    private var lastPageTurnAt: UInt64?
 
     init(context: CoreContext, replicas: Replicas, operations: OperationRunner, integrityChecker: IntegrityChecker) {
         self.context = context
@@ -75,9 +75,9 @@ final class LocalReads {
     }
 
     /// Like `read`, but blocks on a slow backend.
-    func readNow(_ partition: PartitionID, _ keys: [Key]) -> [Record?] {
+    func readBlocking(_ partition: PartitionID, _ keys: [Key]) -> [Record?] {
         var (records, bytes): ([Record?], Int) = ([], 0)
-        for key in keys where bytes < PageBounds.valueBytes {
+        for key in keys where bytes < PageLimits.maximumValueBytes {
             // The error can be ignored here: the operation that later confirms this result hits it too, and repairs the
             // record.
             let record = try? context.storage.read(partition, key)
@@ -88,7 +88,7 @@ final class LocalReads {
     }
 
     /// Like `list`, but blocks on a slow backend.
-    func listNow(_ partition: PartitionID, _ request: ListRequest, liveAt wall: UInt64) -> KeyPage? {
+    func listBlocking(_ partition: PartitionID, _ request: ListRequest, liveAt wall: UInt64) -> KeyPage? {
         scan(partition, request, wall: wall, mayBlock: true).flatMap(Self.keys)
     }
 
@@ -99,7 +99,7 @@ final class LocalReads {
     }
 
     private static func keys(of page: PageMerge) -> KeyPage? {
-        page.incomplete.isEmpty ? (page.entries.map(\.key), page.reach) : nil
+        page.incompletePartitions.isEmpty ? (page.entries.map(\.key), page.reach) : nil
     }
 
     /// Lists this node's replicas, which may be stale.
@@ -113,40 +113,44 @@ final class LocalReads {
         _ partitions: [PartitionID], _ request: ListRequest, deadline: UInt64,
         completion: @escaping @Sendable (PeerReply?) -> Void
     ) {
-        arrived.append(.leaderPage(partitions, request, deadline: deadline, completion))
+        newPageRequests.append(.leaderPage(partitions, request, deadline: deadline, completion))
     }
 
     /// Scans all pages that were requested in this turn together, so that they share their read barriers.
     func endTurn() {
-        guard !arrived.isEmpty else { return }
-        for job in exchange(&arrived, with: []) { startPage(job) }
+        guard !newPageRequests.isEmpty else { return }
+        for job in exchange(&newPageRequests, with: []) { startPage(job) }
         barriers.begin(on: operations, now: context.now)
     }
 
-    private var isTurnSpent: Bool {
-        pageTurn == context.now && context.clock.monotonicMilliseconds() >= context.now + Self.pageTurnMilliseconds
+    private var isPageBudgetExhausted: Bool {
+        lastPageTurnAt == context.now
+            && context.clock.monotonicMilliseconds() >= context.now + Self.pageBudgetMilliseconds
     }
 
     private func startPage(_ job: Job) {
-        guard isTurnSpent || !postponed.isEmpty, postponed.count < Self.maximumWaiting else {
+        guard isPageBudgetExhausted || !postponedPageRequests.isEmpty, postponedPageRequests.count < Self.maximumWaiting
+        else {
             return run(job, attempt: 1)
         }
-        postponed.append(job)
+        postponedPageRequests.append(job)
     }
 
     func resumePrefetched() {
-        resumeFetched()
+        resumeWaitingReads()
         // A postponed page runs as a second attempt, so that it is dropped if its deadline has passed.
-        while !postponed.isEmpty, !isTurnSpent { run(postponed.removeFirst(), attempt: 2) }
+        while !postponedPageRequests.isEmpty, !isPageBudgetExhausted {
+            run(postponedPageRequests.removeFirst(), attempt: 2)
+        }
         barriers.begin(on: operations, now: context.now)
     }
 
-    private func resumeFetched() {
+    private func resumeWaitingReads() {
         guard !waiting.isEmpty else { return }
         let all = waiting
         waiting = []
         for entry in all {
-            if entry.fetches.reversed().allSatisfy(\.isDone), !(entry.job.isPage && isTurnSpent) {
+            if entry.fetches.reversed().allSatisfy(\.isDone), !(entry.job.isPage && isPageBudgetExhausted) {
                 run(entry.job, attempt: entry.attempt + 1)
                 barriers.begin(on: operations, now: context.now)
             } else {
@@ -156,21 +160,21 @@ final class LocalReads {
     }
 
     /// Fails the waiting reads, because the node is stopping.
-    func end() {
-        for job in waiting.map(\.job) + postponed + exchange(&arrived, with: []) {
+    func stop() {
+        for job in waiting.map(\.job) + postponedPageRequests + exchange(&newPageRequests, with: []) {
             switch job {
-            case .record(_, _, let completion): completion(.failure(CoreLoop.stopped))
-            case .records(_, _, let completion): completion(.failure(CoreLoop.stopped))
-            case .keys(_, _, _, let completion): completion(.failure(CoreLoop.stopped))
-            case .localPage(_, let completion): completion(.nothing(of: context.settings.partitions))
+            case .record(_, _, let completion): completion(.failure(CoreLoop.stoppedError))
+            case .records(_, _, let completion): completion(.failure(CoreLoop.stoppedError))
+            case .keys(_, _, _, let completion): completion(.failure(CoreLoop.stoppedError))
+            case .localPage(_, let completion): completion(.unavailable(partitionCount: context.settings.partitions))
             case .leaderPage(_, _, _, let completion): completion(nil)
             }
         }
-        (waiting, postponed) = ([], [])
+        (waiting, postponedPageRequests) = ([], [])
     }
 
     private func run(_ job: Job, attempt: Int) {
-        if job.isPage { pageTurn = context.now }
+        if job.isPage { lastPageTurnAt = context.now }
         let mayBlock = attempt >= Self.maximumAttempts || waiting.count >= Self.maximumWaiting
         switch job {
         case .record(let partition, let key, let completion):
@@ -186,19 +190,19 @@ final class LocalReads {
                 mayBlock
                     || keys.count(where: { !context.storage.prefetch(partition, $0, value: true, lane: lane) }) == 0
             else { break }
-            return completion(.success(readNow(partition, keys)))
+            return completion(.success(readBlocking(partition, keys)))
         case .keys(let partition, let request, let wall, let completion):
             guard let page = scan(partition, request, wall: wall, mayBlock: mayBlock) else { break }
             return completion(.success(Self.keys(of: page)))
         case .localPage(let request, let completion):
-            let held = replicas.all.filter { $0.machine.isMember }.map(\.partition)
-            guard let page = merge(held, request, wall: context.wall, mayBlock: mayBlock) else { break }
+            let localPartitions = replicas.all.filter { $0.machine.isMember }.map(\.partition)
+            guard let page = merge(localPartitions, request, wall: context.wallTime, mayBlock: mayBlock) else { break }
             let entries = page.entries.map { ListReply.Entry(key: $0.key, record: $0.record) }
-            return completion(ListReply(entries: entries, reach: page.reach, incomplete: page.incomplete))
+            return completion(ListReply(entries: entries, reach: page.reach, incomplete: page.incompletePartitions))
         case .leaderPage(let partitions, let request, let deadline, let completion):
             guard attempt == 1 || context.now < deadline else { return completion(nil) }
             let led = partitions.filter { replicas[$0]?.machine.isLeading == true }
-            guard let page = merge(led, request, wall: context.wall, mayBlock: mayBlock) else { break }
+            guard let page = merge(led, request, wall: context.wallTime, mayBlock: mayBlock) else { break }
             let unavailable = Set(partitions).subtracting(led).union(operations.partitions(mayRenew: page.expired))
             return barriers.add(page, of: led, unavailable: unavailable, deadline: deadline, completion: completion)
         }
@@ -208,7 +212,7 @@ final class LocalReads {
     /// Scans the partitions and merges their keys into one page. Returns `nil` if prefetches have to finish first.
     private func merge(
         _ partitions: [PartitionID], _ request: ListRequest, wall: UInt64, mayBlock: Bool,
-        maximumEntries: Int = PageBounds.entriesExamined
+        maximumEntries: Int = PageLimits.maximumExaminedEntries
     ) -> PageMerge? {
         let page = PageMerge(
             partitions, request, storage: context.storage, wall: wall, mayBlock: mayBlock,
@@ -217,8 +221,8 @@ final class LocalReads {
         for (partition, error) in page.failures {
             context.logger.error("scan failed", metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
         }
-        for (partition, key, error) in page.corrupt {
-            integrityChecker.foundCorrupt(partition, key, error, isCurrent: true)
+        for (partition, key, error) in page.corruptRecords {
+            integrityChecker.handleCorruptRecord(partition, key, error, isCurrent: true)
         }
         return page
     }

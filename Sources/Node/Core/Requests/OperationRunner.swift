@@ -9,17 +9,17 @@ import KVPeers
 final class OperationRunner {
     /// The maximum number of expiry deletes in flight, applied separately to the expiry queue and the expiry search. It
     /// is limited because clients' operations queue behind these deletes.
-    private static let maximumExpiring = 1_024
+    private static let maximumExpiryDeletes = 1_024
     private static let expiryVisitsPerTick = 4_096
-    private static let remindersPerTick = 32
+    private static let expiryRemindersPerTick = 32
     private static let expiryTimeoutMilliseconds: UInt64 = 5_000
     /// This many milliseconds after the last client operation, background work is assumed to delay no client.
-    private static let calmAfter: UInt64 = 500
+    private static let clientIdleMilliseconds: UInt64 = 500
     /// How long a write of a partition's application (such as Redis) may wait for a flush. It is limited because the
     /// application's other requests, including its deletes, queue behind the write.
     private static let applicationFlushMilliseconds: UInt64 = 1_000
 
-    let outcomes: OutcomeMonitor
+    let outcomeMonitor: OutcomeMonitor
     private let context: CoreContext
     private let cluster: ClusterState
     private let peers: Peers
@@ -27,14 +27,14 @@ final class OperationRunner {
     private let disk: DiskState
     private var router: Router
     private var prefetch = OperationPrefetch()
-    private var largePrefetch: LargePrefetch
+    private var largePrefetch: LargeTransactionPrefetch
     /// The keys from the expiry queue that are being deleted.
     private var deletingFromQueue: Set<Key> = []
     /// The keys from the expiry search that are being deleted. They are counted separately, so that the search's
     /// backlog does not delay the queue.
     private var deletingFromSearch: Set<Key> = []
     /// The rejection that all further operations receive during a shutdown.
-    private var shutdownRejection: Refusal?
+    private var shutdownRejection: OperationRejection?
     /// When this node last received a client operation, or a client's record from another leader.
     private(set) var lastClientTrafficAt: UInt64 = 0
     private(set) var counters = CoreCounters()
@@ -46,26 +46,28 @@ final class OperationRunner {
         self.peers = peers
         self.replicas = replicas
         self.disk = disk
-        outcomes = OutcomeMonitor(context: context, cluster: cluster, peers: peers, replicas: replicas)
+        outcomeMonitor = OutcomeMonitor(context: context, cluster: cluster, peers: peers, replicas: replicas)
         router = Router(partitions: context.settings.partitions)
-        largePrefetch = LargePrefetch(partKeys: context.settings.machine.claimKeys)
+        largePrefetch = LargeTransactionPrefetch(keysPerBatch: context.settings.machine.claimKeys)
     }
 
     var count: Int { router.count }
-    var hasNoClientLoad: Bool { now >= lastClientTrafficAt + Self.calmAfter }
+    var hasNoClientLoad: Bool { now >= lastClientTrafficAt + Self.clientIdleMilliseconds }
 
     func leader(of partition: PartitionID) -> NodeID? { router.leader(of: partition, in: self) }
-    func note(leader: NodeID?, of partition: PartitionID) { router.note(leader: leader, of: partition) }
+    func record(leader: NodeID?, of partition: PartitionID) { router.record(leader: leader, of: partition) }
     func invalidateLeader(_ node: NodeID, _ partition: PartitionID) {
         router.invalidateLeader(node, partition, in: self)
     }
-    func noteClientTraffic() { lastClientTrafficAt = now }
-    var acceptsReclaimNotes: Bool { disk.supportsReclaimNotes }
+    func recordClientTraffic() { lastClientTrafficAt = now }
+    /// Whether the cluster can store a `ReclaimNote`, an application's list of records to delete, on a full disk.
+    var supportsReclaimNotes: Bool { disk.supportsReclaimNotes }
     var level: Int { cluster.level }
-    func close(with refusal: Refusal) { shutdownRejection = refusal }
+    func rejectNewOperations(with rejection: OperationRejection) { shutdownRejection = rejection }
 
     func lacksSpace(in partition: PartitionID) -> Bool {
-        disk.isAnyFull && replicas[partition].map { disk.lacksSpace(in: $0.machine.state.membership) } == true
+        disk.isAnyDiskFull
+            && replicas[partition].map { disk.lacksQuorumWithSpace(in: $0.machine.state.membership) } == true
     }
 
     /// Returns the partitions in which a pending write may still renew one of the `expired` keys, because the write
@@ -76,7 +78,7 @@ final class OperationRunner {
         guard !expired.isEmpty else { return [] }
         let renewing = router.all.filter { pending in
             guard pending.operation.isWrite else { return false }
-            let arrival: UInt64 = context.wall - min(context.wall, now - min(now, pending.begunAt))
+            let arrival: UInt64 = context.wallTime - min(context.wallTime, now - min(now, pending.begunAt))
             return pending.operation.keys.contains { expired[$0].map { arrival <= $0 } ?? false }
         }
         return Set(renewing.map(\.partition))
@@ -88,12 +90,12 @@ final class OperationRunner {
         _ partition: PartitionID, _ operation: Operation, deadline: UInt64, from origin: PendingOperation.Origin
     ) {
         if operation.isWrite { counters.writes += 1 } else { counters.reads += 1 }
-        noteClientTraffic()
+        recordClientTraffic()
         let pending = PendingOperation(
             partition: partition, operation: operation, begunAt: now, deadline: deadline, origin: origin,
-            stage: .atMachine)
-        if let refusal = admissionRejection() {
-            return deliver(Router.FinishedOperation(pending, .refused(refusal)), by: nil)
+            stage: .inStateMachine)
+        if let rejection = admissionRejection() {
+            return deliver(Router.FinishedOperation(pending, .rejected(rejection)), by: nil)
         }
         route(peers.newID(), pending)
     }
@@ -105,7 +107,7 @@ final class OperationRunner {
     ) {
         for (id, operation) in operations {
             guard let partition = operation.key?.partition(of: context.settings.partitions) else {
-                completion(id, OperationResult(outcome: .refused(.failed), leader: nil))
+                completion(id, OperationResult(outcome: .rejected(.failed), leader: nil))
                 continue
             }
             begin(partition, operation, deadline: deadline, from: .batch(completion, id: id))
@@ -114,7 +116,11 @@ final class OperationRunner {
 
     func retryWaiting() {
         for (id, pending) in router.takeRetries(now: now) {
-            if hasLostBallot(pending) { finish(id, .refused(.notLeader(leader: nil))) } else { route(id, pending) }
+            if isFromFormerLeadership(pending) {
+                finish(id, .rejected(.notLeader(leader: nil)))
+            } else {
+                route(id, pending)
+            }
         }
     }
 
@@ -132,22 +138,22 @@ final class OperationRunner {
 
     private func resume(_ id: UInt64) {
         guard let pending = router[id] else { return }
-        if hasLostBallot(pending) { return finish(id, .refused(.notLeader(leader: nil))) }
+        if isFromFormerLeadership(pending) { return finish(id, .rejected(.notLeader(leader: nil))) }
         // The write buffer or the disk may have filled up during the wait.
         if pending.operation.isWrite, !admitWrite(id, pending.operation, in: pending.partition) { return }
-        router.note(id, isPrefetching: false)
-        replicas.step(pending.partition, .operation(id: id, pending.operation, wallMilliseconds: wall(for: id)))
+        router.setStage(id, isPrefetching: false)
+        replicas.step(pending.partition, .operation(id: id, pending.operation, wallMilliseconds: wallTime(for: id)))
     }
 
-    private func admissionRejection() -> Refusal? {
-        if context.storage.failure != nil || cluster.refusal != nil { return .failed }
+    private func admissionRejection() -> OperationRejection? {
+        if context.storage.failure != nil || cluster.rejectionReason != nil { return .failed }
         if let shutdownRejection { return shutdownRejection }
         return max(router.count, prefetch.count) >= context.settings.maximumOperations ? .overloaded : nil
     }
 
     /// Whether the operation comes from an application whose leadership has ended. Such an operation is valid only
     /// under the leadership in which it was computed.
-    private func hasLostBallot(_ pending: PendingOperation) -> Bool {
+    private func isFromFormerLeadership(_ pending: PendingOperation) -> Bool {
         guard case .application(let ballot, _) = pending.origin else { return false }
         return replicas[pending.partition]?.leadingBallot != ballot
     }
@@ -160,11 +166,11 @@ final class OperationRunner {
             operation, in: partition, membership: replica.machine.state.membership, mayStoreReclaimNotes: isApplication)
         {
         case .accept: return true
-        case .full: finish(id, .refused(.full))
-        case .overloaded: finish(id, .refused(.overloaded))
-        case .corrupt: finish(id, .refused(.failed))
+        case .full: finish(id, .rejected(.full))
+        case .overloaded: finish(id, .rejected(.overloaded))
+        case .corrupt: finish(id, .rejected(.failed))
         case .delay where isApplication && now >= (router[id]?.begunAt ?? now) + Self.applicationFlushMilliseconds:
-            finish(id, .refused(.overloaded))
+            finish(id, .rejected(.overloaded))
         case .delay: router.awaitFlush(id, now: now)
         }
         return false
@@ -173,8 +179,8 @@ final class OperationRunner {
     private func route(_ id: UInt64, _ pending: consuming PendingOperation) {
         let (partition, operation) = (pending.partition, pending.operation)
         switch router.route(id, pending, in: self) {
-        case .here:
-            runHere(id, operation, in: partition)
+        case .local:
+            runLocally(id, operation, in: partition)
         case .forward(let request, let node):
             counters.forwarded += 1
             peers.post(.request(id: id, request), to: node)
@@ -183,27 +189,28 @@ final class OperationRunner {
         }
     }
 
-    private func runHere(_ id: UInt64, _ operation: Operation, in partition: PartitionID) {
-        guard let replica = replicas[partition] else { return finish(id, .refused(.notLeader(leader: nil))) }
+    private func runLocally(_ id: UInt64, _ operation: Operation, in partition: PartitionID) {
+        guard let replica = replicas[partition] else { return finish(id, .rejected(.notLeader(leader: nil))) }
         if operation.isWrite, !admitWrite(id, operation, in: partition) { return }
-        if largePrefetch.defers(id, operation, in: partition, isBackingUp: replica.machine.activeBackups > 0) {
-            router.note(id, isPrefetching: true)
+        if largePrefetch.enqueueIfLarge(id, operation, in: partition, isBackingUp: replica.machine.activeBackups > 0) {
+            router.setStage(id, isPrefetching: true)
             return advanceLargePrefetch()
         }
         if context.prefetcher.isSlow || !prefetch.isEmpty, replica.machine.isLeading {
             let isBackingUp = replica.machine.activeBackups > 0
             switch prefetch.admit(id, operation, in: partition, storage: context.storage, isBackingUp: isBackingUp) {
             case .ready: break
-            case .queued: return router.note(id, isPrefetching: true)
-            case .rejected: return finish(id, .refused(.overloaded))
+            case .queued: return router.setStage(id, isPrefetching: true)
+            case .rejected: return finish(id, .rejected(.overloaded))
             }
         }
-        replicas.step(partition, .operation(id: id, operation, wallMilliseconds: wall(for: id)))
+        replicas.step(partition, .operation(id: id, operation, wallMilliseconds: wallTime(for: id)))
     }
 
-    private func wall(for id: UInt64) -> UInt64 {
-        guard !replicas.expiries.holds.isEmpty, let pending = router[id] else { return context.wall }
-        return replicas.expiries.holds.wall(for: pending, at: context.wall)
+    /// The wall-clock time at which the operation evaluates expiry, taking `ExpiryHolds` into account.
+    private func wallTime(for id: UInt64) -> UInt64 {
+        guard !replicas.expiries.holds.isEmpty, let pending = router[id] else { return context.wallTime }
+        return replicas.expiries.holds.expiryClock(for: pending, now: context.wallTime)
     }
 
     // MARK: Finishing
@@ -219,14 +226,14 @@ final class OperationRunner {
         guard !overdue.isEmpty else { return }
         // Only the state machine knows whether an operation was proposed. Each cancellation makes the machine search
         // all its queues, so cancellations are batched.
-        var atMachines: [PartitionID: Set<UInt64>] = [:]
+        var idsByPartition: [PartitionID: Set<UInt64>] = [:]
         for id in overdue {
-            guard let pending = router[id], pending.stage == .atMachine else { continue }
-            atMachines[pending.partition, default: []].insert(id)
+            guard let pending = router[id], pending.stage == .inStateMachine else { continue }
+            idsByPartition[pending.partition, default: []].insert(id)
         }
-        outcomes.note(competing: router.all.lazy.filter { atMachines[$0.partition] != nil })
-        defer { outcomes.note(competing: []) }
-        for (partition, ids) in atMachines.sorted(by: { $0.key < $1.key }) {
+        outcomeMonitor.countPendingWrites(in: router.all.lazy.filter { idsByPartition[$0.partition] != nil })
+        defer { outcomeMonitor.countPendingWrites(in: []) }
+        for (partition, ids) in idsByPartition.sorted(by: { $0.key < $1.key }) {
             replicas.step(partition, .cancelAll(ids))
         }
         expire(overdue)
@@ -239,9 +246,9 @@ final class OperationRunner {
     func rejectQueued(ofApplicationIn partition: PartitionID) {
         let queued = router.ids { pending in
             guard pending.partition == partition, case .application = pending.origin else { return false }
-            return !pending.stage.mayBeProposed
+            return !pending.stage.mayHaveBeenProposed
         }
-        for id in queued { finish(id, .refused(.electing)) }
+        for id in queued { finish(id, .rejected(.electing)) }
     }
 
     func peerDisconnected(_ peer: NodeID) {
@@ -268,7 +275,7 @@ final class OperationRunner {
         case .batch(let completion, let id):
             countTraffic(finishedOperation)
             completion(id, OperationResult(outcome: finishedOperation.outcome, leader: cluster.name(of: leader)))
-        case .listing(let completion):
+        case .internalRead(let completion):
             if case .get(let key) = finishedOperation.operation.operation, deletingFromQueue.remove(key) == nil {
                 deletingFromSearch.remove(key)
             }
@@ -276,7 +283,7 @@ final class OperationRunner {
         case .application(_, let completion):
             completion(finishedOperation.outcome)
         case .peer(let node, let id), .detour(let node, let id):
-            let outcome: Outcome = finishedOperation.operation.deliverable(
+            let outcome: Outcome = finishedOperation.operation.outcomeForPeer(
                 finishedOperation.outcome, level: cluster.level, isCongested: peers.links.isCongested(node))
             let reply = PeerMessage.reply(id: id, .outcome(outcome))
             // A large read result goes to the link immediately, so that `isCongested` accounts for it when the next
@@ -289,12 +296,12 @@ final class OperationRunner {
 
     private func countFailure(_ outcome: Outcome, of pending: PendingOperation, by leader: NodeID?) {
         switch outcome {
-        case .refused: counters.refused += 1
-        case .unknown: counters.unknown += 1
+        case .rejected: counters.rejected += 1
+        case .unknown: counters.unknownOutcomes += 1
         default: return
         }
         // A node that is stopping rejects operations on purpose.
-        if shutdownRejection == nil { outcomes.note(failed: pending, outcome, from: leader) }
+        if shutdownRejection == nil { outcomeMonitor.recordFailure(of: pending, outcome, from: leader) }
     }
 
     /// Adds to the traffic statistics the requests of a listener, such as Redis, that does not submit them as
@@ -309,7 +316,7 @@ final class OperationRunner {
     private func countTraffic(_ finishedOperation: Router.FinishedOperation) {
         let step = Traffic.step(of: now - min(finishedOperation.operation.begunAt, now))
         switch finishedOperation.outcome {
-        case .refused: traffic.refused += 1
+        case .rejected: traffic.refused += 1
         case .unknown: traffic.unknown += 1
         default:
             if finishedOperation.operation.operation.isWrite {
@@ -322,11 +329,13 @@ final class OperationRunner {
 
     // MARK: Expired keys
 
+    /// Deletes the expired keys in the expiry queue. For partitions that another node leads, reminds that leader
+    /// instead.
     func deleteExpired() {
         var (reminders, visited) = (0, 0)
-        let limit = context.prefetcher.isSlow ? Self.maximumExpiring / 4 : Self.maximumExpiring
+        let limit = context.prefetcher.isSlow ? Self.maximumExpiryDeletes / 4 : Self.maximumExpiryDeletes
         while deletingFromQueue.count < limit, visited < Self.expiryVisitsPerTick,
-            let expired = replicas.expiries.next(at: context.wall, limit: limit - deletingFromQueue.count)
+            let expired = replicas.expiries.takeExpired(at: context.wallTime, limit: limit - deletingFromQueue.count)
         {
             visited += expired.count
             for (key, retries) in expired {
@@ -336,7 +345,7 @@ final class OperationRunner {
                     guard mayDeleteExpired(key, in: partition) else { continue }
                     deletingFromQueue.insert(key)
                     readExpired(key, in: partition)
-                } else if retries.nonzeroBitCount == 1, reminders < Self.remindersPerTick, !disk.rejectsWrites {
+                } else if retries.nonzeroBitCount == 1, reminders < Self.expiryRemindersPerTick, !disk.rejectsWrites {
                     // A leader that has restarted since the write does not have the key in its queue. Followers remind
                     // the leader with a read, at doubling intervals, and ignore the reply.
                     reminders += 1
@@ -350,7 +359,7 @@ final class OperationRunner {
 
     /// Deletes a key that the expiry search has found. At the limit, the key is left for the search's next pass.
     func deleteExpired(_ key: Key, in partition: PartitionID) {
-        guard deletingFromSearch.count < Self.maximumExpiring, mayDeleteExpired(key, in: partition) else { return }
+        guard deletingFromSearch.count < Self.maximumExpiryDeletes, mayDeleteExpired(key, in: partition) else { return }
         deletingFromSearch.insert(key)
         readExpired(key, in: partition)
     }
@@ -364,9 +373,9 @@ final class OperationRunner {
     private func readExpired(_ key: Key, in partition: PartitionID) {
         // Restore the time of the last client traffic. No client requested this read, so it must not slow down repairs
         // as client traffic does.
-        let served = lastClientTrafficAt
-        begin(partition, .get(key), deadline: now + Self.expiryTimeoutMilliseconds, from: .listing { _ in })
-        lastClientTrafficAt = served
+        let savedTrafficTime = lastClientTrafficAt
+        begin(partition, .get(key), deadline: now + Self.expiryTimeoutMilliseconds, from: .internalRead { _ in })
+        lastClientTrafficAt = savedTrafficTime
     }
 
     /// Returns a description of each violated invariant. Call it at the end of a turn.

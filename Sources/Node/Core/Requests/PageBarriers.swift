@@ -10,19 +10,19 @@ struct PageBarriers {
     /// for never passes, while a prefix delete, which frees space, still needs the page.
     private static let fullDiskTimeoutMilliseconds: UInt64 = 500
 
-    private var groups: [Group] = []
+    private var groups: [BarrierGroup] = []
 
     mutating func add(
         _ page: PageMerge, of partitions: [PartitionID], unavailable: Set<PartitionID>, deadline: UInt64,
         completion: @escaping @Sendable (PeerReply?) -> Void
     ) {
-        let group: Group = groups.first { $0.partitions == partitions } ?? Group(partitions)
-        if group.pages.isEmpty { groups.append(group) }
+        let group: BarrierGroup = groups.first { $0.partitions == partitions } ?? BarrierGroup(partitions)
+        if group.pageCompletions.isEmpty { groups.append(group) }
         group.deadline = min(group.deadline, deadline)
         // The page may contain uncommitted records of the partitions in `unavailable`. The caller removes those
         // records.
-        group.pages.append {
-            [entries = page.entries, reach = page.reach, unavailable = unavailable.union(page.incomplete)] in
+        group.pageCompletions.append {
+            [entries = page.entries, reach = page.reach, unavailable = unavailable.union(page.incompletePartitions)] in
             completion(.list(entries, reach: reach, unavailable: unavailable.union($0).sorted()))
         }
     }
@@ -35,7 +35,7 @@ struct PageBarriers {
                 let limit: UInt64 = operations.lacksSpace(in: partition) ? now + Self.fullDiskTimeoutMilliseconds : .max
                 operations.begin(
                     partition, .barrier, deadline: min(group.deadline, limit),
-                    from: .listing { group.end(partition, hasPassed: $0 == .passed) })
+                    from: .internalRead { group.recordBarrier(partition, hasPassed: $0 == .passed) })
             }
         }
     }
@@ -45,22 +45,22 @@ struct PageBarriers {
 ///
 /// `@unchecked Sendable`: a group is created and used only on the core's thread, where the barriers' completions run
 /// too.
-private final class Group: @unchecked Sendable {
+private final class BarrierGroup: @unchecked Sendable {
     let partitions: [PartitionID]
-    var pages: [(_ failed: [PartitionID]) -> Void] = []
+    var pageCompletions: [(_ failed: [PartitionID]) -> Void] = []
     var deadline: UInt64 = .max
-    private var ended: Int = 0
-    private var failed: [PartitionID] = []
+    private var finishedBarrierCount: Int = 0
+    private var failedPartitions: [PartitionID] = []
 
     init(_ partitions: [PartitionID]) { self.partitions = partitions }
 
-    func end(_ partition: PartitionID, hasPassed: Bool) {
-        if !hasPassed { failed.append(partition) }
-        ended += 1
+    func recordBarrier(_ partition: PartitionID, hasPassed: Bool) {
+        if !hasPassed { failedPartitions.append(partition) }
+        finishedBarrierCount += 1
         finishIfComplete()
     }
 
     func finishIfComplete() {
-        if ended == partitions.count { for respond in pages { respond(failed) } }
+        if finishedBarrierCount == partitions.count { for respond in pageCompletions { respond(failedPartitions) } }
     }
 }

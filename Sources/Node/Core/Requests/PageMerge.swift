@@ -10,19 +10,19 @@ struct PageMerge {
     private struct Cursor {
         let partition: PartitionID
         var after: Key?
-        var isLast = false
+        var isLastPage = false
         var page: ArraySlice<ScanPage.Entry> = []
     }
 
     private let request: ListRequest
     private let storage: NodeStorage
     private let mayBlock: Bool
-    private let chunk: Int
+    private let entriesPerScan: Int
     private var cursors: [Cursor]
-    private var missedValues = 0
+    private var uncachedValueCount = 0
     /// The number of skipped keys whose purge has not been flushed. Scans omit such keys but still have to read them,
     /// so they count towards the limit on examined entries.
-    private var purgedKeys: Int = 0
+    private var purgedKeyCount: Int = 0
 
     private(set) var entries: [KeyRecord] = []
     /// The keys that were omitted because they have expired, with their expiry times in milliseconds since 1970.
@@ -31,20 +31,20 @@ struct PageMerge {
     private(set) var reach: Key?
     /// Partitions that could not be read completely. Omitting a corrupt record would imply that its key does not exist,
     /// so its partition is incomplete until the record has been repaired.
-    private(set) var incomplete: [PartitionID] = []
-    private(set) var corrupt: [(partition: PartitionID, key: Key, error: StorageError)] = []
+    private(set) var incompletePartitions: [PartitionID] = []
+    private(set) var corruptRecords: [(partition: PartitionID, key: Key, error: StorageError)] = []
     private(set) var failures: [(partition: PartitionID, error: StorageError)] = []
 
     /// Builds the page. Unless `mayBlock` is set, a slow read only starts a prefetch. The caller must then discard the
     /// page, and can detect this case with `Prefetcher.hasMisses`.
     init(
         _ partitions: [PartitionID], _ request: ListRequest, storage: NodeStorage, wall: UInt64, mayBlock: Bool,
-        maximumEntries: Int = PageBounds.entriesExamined
+        maximumEntries: Int = PageLimits.maximumExaminedEntries
     ) {
         self.request = request
         self.storage = storage
         self.mayBlock = mayBlock
-        chunk = min(64, request.limit * 2 / max(1, partitions.count) + 4)
+        entriesPerScan = min(64, request.limit * 2 / max(1, partitions.count) + 4)
         cursors = partitions.map { Cursor(partition: $0, after: request.after) }
         merge(wall: wall, maximumEntries: maximumEntries)
     }
@@ -52,35 +52,36 @@ struct PageMerge {
     private mutating func merge(wall: UInt64, maximumEntries: Int) {
         var valueBytes = 0
         for examined in 0..<maximumEntries {
-            guard examined == 0 || examined + purgedKeys < maximumEntries else { break }
-            guard entries.count + missedValues < request.limit, corrupt.count < PageBounds.corruptRecords,
+            guard examined == 0 || examined + purgedKeyCount < maximumEntries else { break }
+            guard entries.count + uncachedValueCount < request.limit,
+                corruptRecords.count < PageLimits.maximumCorruptRecords,
                 // The sizes of values that missed the cache are unknown, so only a few more values are fetched than are
                 // known to fit.
-                missedValues < max(8, 2 * entries.count), fillCursors(), let (partition, entry) = popSmallest()
+                uncachedValueCount < max(8, 2 * entries.count), fillCursors(), let (partition, entry) = popSmallest()
             else { break }
             if let found = entry.record {
                 let isLive = !found.isTombstone && (found.expiresAt == 0 || found.expiresAt > wall)
                 if !isLive, !found.isTombstone { expired[entry.key] = found.expiresAt }
-                if isLive, !entry.key.isProbe, let record = request.values ? value(partition, entry.key) : found {
+                if isLive, !entry.key.isProbe, let record = request.values ? readRecord(partition, entry.key) : found {
                     valueBytes += record.value?.count ?? 0
-                    if valueBytes > PageBounds.valueBytes, !entries.isEmpty { return }
+                    if valueBytes > PageLimits.maximumValueBytes, !entries.isEmpty { return }
                     entries.append(KeyRecord(key: entry.key, record: record))
                 }
             } else {
-                fail(partition, entry.key, StorageError(.damaged, "a listing found a corrupt record"))
+                recordFailure(partition, entry.key, StorageError(.damaged, "a listing found a corrupt record"))
             }
             reach = entry.key
         }
-        if cursors.allSatisfy({ $0.page.isEmpty && $0.isLast }) { reach = nil }
+        if cursors.allSatisfy({ $0.page.isEmpty && $0.isLastPage }) { reach = nil }
     }
 
     private mutating func popSmallest() -> (PartitionID, ScanPage.Entry)? {
-        var best: (index: Int, key: Key)?
+        var smallest: (index: Int, key: Key)?
         for index in cursors.indices {
-            guard let key = cursors[index].page.first?.key, best.map({ key < $0.key }) ?? true else { continue }
-            best = (index, key)
+            guard let key = cursors[index].page.first?.key, smallest.map({ key < $0.key }) ?? true else { continue }
+            smallest = (index, key)
         }
-        guard let index = best?.index else { return nil }
+        guard let index = smallest?.index else { return nil }
         return (cursors[index].partition, cursors[index].page.removeFirst())
     }
 
@@ -88,14 +89,14 @@ struct PageMerge {
     /// prefetched.
     private mutating func fillCursors() -> Bool {
         var isReady = true
-        for index in cursors.indices where cursors[index].page.isEmpty && !cursors[index].isLast {
+        for index in cursors.indices where cursors[index].page.isEmpty && !cursors[index].isLastPage {
             guard let (entries, reach) = nextPage(of: cursors[index]) else {
                 isReady = false
                 continue
             }
-            (cursors[index].page, cursors[index].after, cursors[index].isLast) = (entries[...], reach, reach == nil)
+            (cursors[index].page, cursors[index].after, cursors[index].isLastPage) = (entries[...], reach, reach == nil)
             guard let reach else { continue }
-            purgedKeys += max(0, chunk - entries.count)
+            purgedKeyCount += max(0, entriesPerScan - entries.count)
             // All scanned keys were purged. A placeholder tombstone for the last of them lets the page end at that key.
             if entries.isEmpty {
                 cursors[index].page = [.init(key: reach, record: Record(key: reach, version: .zero, value: nil))]
@@ -106,35 +107,36 @@ struct PageMerge {
 
     private mutating func nextPage(of cursor: Cursor) -> (entries: [ScanPage.Entry], reach: Key?)? {
         let scan = ScanRequest(
-            partition: cursor.partition, after: cursor.after, prefix: request.prefix, limit: chunk, values: false)
+            partition: cursor.partition, after: cursor.after, prefix: request.prefix, limit: entriesPerScan,
+            values: false)
         // Each cache miss restarts the merge, so a partition that needs a second scan reads far ahead.
-        let readAhead = cursor.after == request.after ? 2 * chunk : 512
+        let readAhead = cursor.after == request.after ? 2 * entriesPerScan : 512
         do {
             if mayBlock { return try storage.scanStep(scan) }
             return try storage.scanStepIfReady(scan, readAhead: readAhead)
         } catch {
-            fail(cursor.partition, nil, error)
+            recordFailure(cursor.partition, nil, error)
             return ([], nil)
         }
     }
 
-    private mutating func value(_ partition: PartitionID, _ key: Key) -> Record? {
+    private mutating func readRecord(_ partition: PartitionID, _ key: Key) -> Record? {
         guard mayBlock || storage.prefetch(partition, key, value: true, lane: .bulk) else {
-            missedValues += 1
+            uncachedValueCount += 1
             return nil
         }
         do {
             return try storage.read(partition, key)
         } catch {
-            fail(partition, key, error)
+            recordFailure(partition, key, error)
             return nil
         }
     }
 
-    private mutating func fail(_ partition: PartitionID, _ key: Key?, _ error: StorageError) {
-        if !incomplete.contains(partition) { incomplete.append(partition) }
+    private mutating func recordFailure(_ partition: PartitionID, _ key: Key?, _ error: StorageError) {
+        if !incompletePartitions.contains(partition) { incompletePartitions.append(partition) }
         if let key, error.code == .damaged {
-            corrupt.append((partition, key, error))
+            corruptRecords.append((partition, key, error))
         } else {
             failures.append((partition, error))
         }

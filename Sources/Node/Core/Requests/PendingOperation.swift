@@ -8,13 +8,13 @@ struct PendingOperation {
         case waiting(retryAt: UInt64)
         /// This node is the leader, and the reader threads are fetching the operation's records.
         case prefetching
-        case atMachine
+        case inStateMachine
         case forwarded(NodeID)
 
-        var mayBeProposed: Bool {
+        var mayHaveBeenProposed: Bool {
             switch self {
             case .waiting, .prefetching: false
-            case .atMachine, .forwarded: true
+            case .inStateMachine, .forwarded: true
             }
         }
     }
@@ -30,23 +30,23 @@ struct PendingOperation {
         case detour(NodeID, id: UInt64)
         /// This node itself, as the leader: a read barrier for a listing or a backup, or a read that deletes an expired
         /// key.
-        case listing(@Sendable (Outcome) -> Void)
+        case internalRead(@Sendable (Outcome) -> Void)
         /// The application (such as Redis) of a partition that this node leads under the given ballot.
         case application(Ballot, (Outcome) -> Void)
 
         var isClient: Bool {
             switch self {
             case .client, .batch: true
-            case .peer, .detour, .listing, .application: false
+            case .peer, .detour, .internalRead, .application: false
             }
         }
 
         /// Whether the sender assumed that this node is the leader. The operation is then neither forwarded nor
         /// retried.
-        var isForLeader: Bool {
+        var assumesLocalLeader: Bool {
             switch self {
             case .client, .batch, .detour: false
-            case .peer, .listing, .application: true
+            case .peer, .internalRead, .application: true
             }
         }
     }
@@ -57,7 +57,7 @@ struct PendingOperation {
     let deadline: UInt64
     let origin: Origin
     var stage: Stage
-    var lastRefusal: Refusal = .timeout
+    var lastRejection: OperationRejection = .timeout
     /// Whether the operation is waiting on this node, its leader, for a flush on a nearly full disk.
     var awaitsFlush = false
     var quorumLostAt: UInt64?
@@ -67,14 +67,15 @@ struct PendingOperation {
     /// Returns the outcome to send to the forwarding peer. If the peer could not decode the outcome, or a congested
     /// link could not carry it, returns an `.overloaded` rejection instead, because the peer would otherwise wait until
     /// its timeout.
-    func deliverable(_ outcome: Outcome, level: @autoclosure () -> Int, isCongested: @autoclosure () -> Bool) -> Outcome
+    func outcomeForPeer(_ outcome: Outcome, level: @autoclosure () -> Int, isCongested: @autoclosure () -> Bool)
+        -> Outcome
     {
-        if case .refused(.tooLarge) = outcome, case .transaction(let transaction) = operation {
+        if case .rejected(.tooLarge) = outcome, case .transaction(let transaction) = operation {
             // A peer that sets `readLimit` can decode this rejection, even if this node has not learned of the new
             // cluster version yet.
-            let isUnderstood = transaction.readLimit != nil || level() >= ClusterLevel.transactionLimits
-            return isUnderstood ? outcome : .refused(.overloaded)
+            let canPeerDecode = transaction.readLimit != nil || level() >= ClusterLevel.transactionLimits
+            return canPeerDecode ? outcome : .rejected(.overloaded)
         }
-        return outcome.isLargeRead && isCongested() ? .refused(.overloaded) : outcome
+        return outcome.isLargeRead && isCongested() ? .rejected(.overloaded) : outcome
     }
 }

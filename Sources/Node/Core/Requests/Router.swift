@@ -23,7 +23,7 @@ struct Router {
     }
 
     enum Route: Equatable {
-        case here
+        case local
         case forward(PeerRequest, to: NodeID)
         case wait
     }
@@ -50,17 +50,17 @@ struct Router {
 
     /// How long a leader without a quorum may wait for its followers before clients get an error.
     private static let quorumTimeoutMilliseconds: UInt64 = 1_000
-    private static let graceMilliseconds: UInt64 = 250
+    private static let forwardingGraceMilliseconds: UInt64 = 250
     private static let retryMilliseconds: UInt64 = 10
 
     private var operations: [ID: PendingOperation] = [:]
     /// The IDs of the operations without a reachable leader, in order of arrival. Some may have finished already.
     private(set) var waiting: [UInt64] = []
     /// The last known leader of each partition that has no replica here.
-    private var hints: [NodeID?]
+    private var leaderHints: [NodeID?]
     private var detours = Detours()
 
-    init(partitions: Int) { hints = Array(repeating: nil, count: partitions) }
+    init(partitions: Int) { leaderHints = Array(repeating: nil, count: partitions) }
 
     var count: Int { operations.count }
 
@@ -84,18 +84,18 @@ struct Router {
         case .follower(let leader): return leader.flatMap { view.acceptsOperations($0) ? $0 : nil }
         case .nonMember:
             let index = Int(partition.rawValue)
-            if let hint = hints[index], view.isConnected(hint), view.acceptsOperations(hint) { return hint }
+            if let hint = leaderHints[index], view.isConnected(hint), view.acceptsOperations(hint) { return hint }
             return view.map?.partitions[index].members.first { view.isConnected($0) && view.acceptsOperations($0) }
         }
     }
 
-    mutating func note(leader: NodeID?, of partition: PartitionID) { hints[Int(partition.rawValue)] = leader }
+    mutating func record(leader: NodeID?, of partition: PartitionID) { leaderHints[Int(partition.rawValue)] = leader }
 
     /// Stops assuming that `node` is the partition's leader. For a partition without a local replica, the next replica
     /// is tried instead.
     mutating func invalidateLeader(_ node: NodeID, _ partition: PartitionID, in view: some RoutingView) {
-        guard Int(partition.rawValue) < hints.count, leader(of: partition, in: view) == node else { return }
-        note(leader: Self.member(of: partition, after: node, in: view), of: partition)
+        guard Int(partition.rawValue) < leaderHints.count, leader(of: partition, in: view) == node else { return }
+        record(leader: Self.member(of: partition, after: node, in: view), of: partition)
     }
 
     private static func member(of partition: PartitionID, after node: NodeID?, in view: some RoutingView) -> NodeID? {
@@ -109,57 +109,58 @@ struct Router {
     mutating func route(_ id: UInt64, _ pending: consuming PendingOperation, in view: some RoutingView) -> Route {
         let (partition, now) = (pending.partition, view.now)
         pending.awaitsFlush = false
-        if pending.origin.isForLeader || view.role(in: partition) == .leader {
-            pending.stage = .atMachine
+        if pending.origin.assumesLocalLeader || view.role(in: partition) == .leader {
+            pending.stage = .inStateMachine
             operations[ID(id)] = pending
-            return .here
+            return .local
         }
-        var relay = detours.isEmpty ? nil : detours.relay(for: pending, hint: hints[Int(partition.rawValue)], in: view)
+        var relay =
+            detours.isEmpty ? nil : detours.relay(for: pending, hint: leaderHints[Int(partition.rawValue)], in: view)
         let direct = leader(of: partition, in: view).flatMap { $0 != view.me && view.isConnected($0) ? $0 : nil }
         if relay == nil, direct == nil { relay = Detours.candidate(for: pending, in: view) }
         guard let target = relay ?? direct else {
             pending.waitingSince = pending.waitingSince ?? now
             operations[ID(id)] = pending
-            wait(id, now: now)
+            scheduleRetry(id, now: now)
             return .wait
         }
-        if let relay { detours.note(relay, knowsLeaderOf: Int(partition.rawValue), now: now) }
-        let left = UInt32(min(max(pending.deadline, now + 1) - now, 3_600_000))
+        if let relay { detours.recordRelay(relay, knowsLeaderOf: Int(partition.rawValue), now: now) }
+        let remainingTimeout = UInt32(min(max(pending.deadline, now + 1) - now, 3_600_000))
         let request: PeerRequest =
             relay == nil
-            ? .operation(partition, pending.operation, timeoutMilliseconds: left)
-            : .detour(partition, pending.operation, timeoutMilliseconds: left)
+            ? .operation(partition, pending.operation, timeoutMilliseconds: remainingTimeout)
+            : .detour(partition, pending.operation, timeoutMilliseconds: remainingTimeout)
         pending.stage = .forwarded(target)
         operations[ID(id)] = pending
         return .forward(request, to: target)
     }
 
     /// Records whether an operation that runs here still waits for its records.
-    mutating func note(_ id: UInt64, isPrefetching: Bool) {
-        operations[ID(id)]?.stage = isPrefetching ? .prefetching : .atMachine
+    mutating func setStage(_ id: UInt64, isPrefetching: Bool) {
+        operations[ID(id)]?.stage = isPrefetching ? .prefetching : .inStateMachine
     }
 
     /// Delays a write until the write buffer has been flushed. The write was routed to this node, but has not been
     /// proposed.
     mutating func awaitFlush(_ id: UInt64, now: UInt64) {
         operations[ID(id)]?.awaitsFlush = true
-        wait(id, now: now)
+        scheduleRetry(id, now: now)
     }
 
     /// Removes and returns the waiting operations whose retry time has come.
     mutating func takeRetries(now: UInt64) -> [(id: UInt64, operation: PendingOperation)] {
         guard !waiting.isEmpty else { return [] }
-        var due: [(UInt64, PendingOperation)] = []
-        var left: [UInt64] = []
+        var retries: [(UInt64, PendingOperation)] = []
+        var stillWaiting: [UInt64] = []
         for id in waiting {
             guard let operation = operations[ID(id)], case .waiting(let retryAt) = operation.stage else { continue }
-            if now >= retryAt { due.append((id, operation)) } else { left.append(id) }
+            if now >= retryAt { retries.append((id, operation)) } else { stillWaiting.append(id) }
         }
-        waiting = left
-        return due
+        waiting = stillWaiting
+        return retries
     }
 
-    private mutating func wait(_ id: UInt64, now: UInt64) {
+    private mutating func scheduleRetry(_ id: UInt64, now: UInt64) {
         operations[ID(id)]?.stage = .waiting(retryAt: now + Self.retryMilliseconds)
         waiting.append(id)
     }
@@ -173,17 +174,18 @@ struct Router {
     {
         guard let index = operations.index(forKey: ID(id)) else { return nil }
         if let node, operations.values[index].stage != .forwarded(node) { return nil }
-        guard case .refused(let refusal) = outcome, !operations.values[index].origin.isForLeader else {
+        guard case .rejected(let rejection) = outcome, !operations.values[index].origin.assumesLocalLeader else {
             return FinishedOperation(operations.remove(at: index).value, outcome)
         }
-        if mayRetry(id, refusal, from: node, in: view) {
-            wait(id, now: view.now)
+        if mayRetry(id, rejection, from: node, in: view) {
+            scheduleRetry(id, now: view.now)
             return nil
         }
         guard let operation = operations.removeValue(forKey: ID(id)) else { return nil }
-        switch refusal {
+        switch rejection {
         case .notLeader, .electing:
-            return FinishedOperation(operation, .refused(Self.missingQuorum(for: operation, in: view) ?? refusal))
+            return FinishedOperation(
+                operation, .rejected(Self.noQuorumRejection(for: operation, in: view) ?? rejection))
         default: return FinishedOperation(operation, outcome)
         }
     }
@@ -195,22 +197,24 @@ struct Router {
         case .waiting where operation.awaitsFlush:
             return abandon(id, .overloaded, in: view)
         case .waiting:
-            return abandon(id, Self.missingQuorum(for: operation, in: view) ?? .timeout, in: view)
-        case .forwarded where view.now < operation.deadline + Self.graceMilliseconds:
+            return abandon(id, Self.noQuorumRejection(for: operation, in: view) ?? .timeout, in: view)
+        case .forwarded where view.now < operation.deadline + Self.forwardingGraceMilliseconds:
             // Wait a little longer. The leader has the same deadline, and its response is more precise than a timeout
             // here.
             return nil
-        case .forwarded, .prefetching, .atMachine:
+        case .forwarded, .prefetching, .inStateMachine:
             return abandon(id, .timeout, in: view)
         }
     }
 
     /// Fails an operation without involving its state machine. The outcome of a write that may have been proposed is
     /// unknown.
-    mutating func abandon(_ id: UInt64, _ refusal: Refusal, in view: some RoutingView) -> FinishedOperation? {
+    mutating func abandon(_ id: UInt64, _ rejection: OperationRejection, in view: some RoutingView)
+        -> FinishedOperation?
+    {
         guard let pending = operations.removeValue(forKey: ID(id)) else { return nil }
-        guard pending.operation.isWrite, pending.stage.mayBeProposed else {
-            return FinishedOperation(pending, .refused(refusal))
+        guard pending.operation.isWrite, pending.stage.mayHaveBeenProposed else {
+            return FinishedOperation(pending, .rejected(rejection))
         }
         return FinishedOperation(pending, .unknown(acked: 0, required: (view.map?.policy ?? .standard).write))
     }
@@ -220,7 +224,7 @@ struct Router {
         var finishedOperations: [FinishedOperation] = []
         for id in ids(where: { $0.stage == .forwarded(node) }) {
             if operations[ID(id)]?.operation.isWrite == false {
-                wait(id, now: view.now)
+                scheduleRetry(id, now: view.now)
             } else if let finishedOperation = abandon(id, .failed, in: view) {
                 finishedOperations.append(finishedOperation)
             }
@@ -229,19 +233,19 @@ struct Router {
     }
 
     private mutating func mayRetry(
-        _ id: UInt64, _ refusal: Refusal, from node: NodeID?, in view: some RoutingView
+        _ id: UInt64, _ rejection: OperationRejection, from node: NodeID?, in view: some RoutingView
     ) -> Bool {
         guard let operation = operations[ID(id)], view.now < operation.deadline else { return false }
-        operations[ID(id)]?.lastRefusal = refusal
-        switch refusal {
+        operations[ID(id)]?.lastRejection = rejection
+        switch rejection {
         case .notLeader(let leader):
             let partition = operation.partition
             // The leader named in the rejection is useless if it is the rejecting node itself, or this node.
             let isUselessHint = leader == node || leader == view.me
             if let node, let leader, !isUselessHint, !view.isConnected(leader) {
-                detours.note(node, knowsLeaderOf: Int(partition.rawValue), now: view.now)
+                detours.recordRelay(node, knowsLeaderOf: Int(partition.rawValue), now: view.now)
             }
-            note(leader: isUselessHint ? Self.member(of: partition, after: node, in: view) : leader, of: partition)
+            record(leader: isUselessHint ? Self.member(of: partition, after: node, in: view) : leader, of: partition)
             return true
         case .electing:
             return true
@@ -255,8 +259,10 @@ struct Router {
     }
 
     /// Returns `.noQuorum` if this node can see that the leader is missing because too few replicas are reachable.
-    private static func missingQuorum(for operation: PendingOperation, in view: some RoutingView) -> Refusal? {
-        if case .noQuorum = operation.lastRefusal { return operation.lastRefusal }
+    private static func noQuorumRejection(for operation: PendingOperation, in view: some RoutingView)
+        -> OperationRejection?
+    {
+        if case .noQuorum = operation.lastRejection { return operation.lastRejection }
         guard let map = view.map else { return nil }
         let membership = map.partitions[Int(operation.partition.rawValue)]
         let members = membership.members

@@ -10,10 +10,10 @@ final class SharedListings: Sendable {
 
     private struct ListingQueue {
         /// The number of listings that are running or waiting.
-        var listings: Int = 0
+        var listingCount: Int = 0
         /// A timer task that delays the next listing. The listing starts when the task finishes, or is cancelled
         /// because the previous listing has finished.
-        var gate: Task<Void, Never>?
+        var delayTimer: Task<Void, Never>?
         var waiters: [Waiter] = []
     }
 
@@ -25,24 +25,24 @@ final class SharedListings: Sendable {
     init(maximumWait: Duration = .milliseconds(20)) { self.maximumWait = maximumWait }
 
     /// The number of requests that will share the next listing.
-    func waiting(for request: ListRequest) -> Int {
-        queues.locked { $0[request].map { $0.waiters.count + ($0.gate == nil ? 0 : 1) } ?? 0 }
+    func waitingCount(for request: ListRequest) -> Int {
+        queues.locked { $0[request].map { $0.waiters.count + ($0.delayTimer == nil ? 0 : 1) } ?? 0 }
     }
 
     func run(_ request: ListRequest, _ list: () async -> ListReply) async -> ListReply {
         var isWaiter: Bool = false
-        var gate: Task<Void, Never>?
+        var delayTimer: Task<Void, Never>?
         let shared: ListReply? = await withCheckedContinuation { waiter in
-            (isWaiter, gate) = enter(request, waiter)
+            (isWaiter, delayTimer) = enter(request, waiter)
             if !isWaiter { waiter.resume(returning: nil) }
         }
         if let shared { return shared }
         if isWaiter { return await list() }
         var waiters: [Waiter] = []
-        if let gate {
-            await gate.value
+        if let delayTimer {
+            await delayTimer.value
             waiters = queues.locked { queues in
-                queues[request]?.gate = nil
+                queues[request]?.delayTimer = nil
                 return exchange(&queues[request, default: ListingQueue()].waiters, with: [])
             }
         }
@@ -57,14 +57,14 @@ final class SharedListings: Sendable {
         queues.locked { [maximumWait] queues in
             var queue: ListingQueue = queues.removeValue(forKey: request) ?? ListingQueue()
             defer { queues[request] = queue }
-            guard queue.gate == nil else {
+            guard queue.delayTimer == nil else {
                 queue.waiters.append(waiter)
                 return (true, nil)
             }
             // The sleep can only fail by cancellation, which means that the next listing may start.
-            if queue.listings > 0 { queue.gate = Task { try? await Task.sleep(for: maximumWait) } }
-            queue.listings += 1
-            return (false, queue.gate)
+            if queue.listingCount > 0 { queue.delayTimer = Task { try? await Task.sleep(for: maximumWait) } }
+            queue.listingCount += 1
+            return (false, queue.delayTimer)
         }
     }
 
@@ -72,9 +72,9 @@ final class SharedListings: Sendable {
     private func leave(_ request: ListRequest) -> Task<Void, Never>? {
         queues.locked { queues in
             guard var queue = queues[request] else { return nil }
-            queue.listings -= 1
-            queues[request] = queue.listings == 0 ? nil : queue
-            return queue.gate
+            queue.listingCount -= 1
+            queues[request] = queue.listingCount == 0 ? nil : queue
+            return queue.delayTimer
         }
     }
 }

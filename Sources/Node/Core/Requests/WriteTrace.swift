@@ -32,7 +32,7 @@ final class WriteTrace: Sendable {
     private struct State {
         /// When each replica stored each version. This covers all of the partition's writes: the traced write may wait
         /// before it is proposed, so its version is not known until it has an outcome.
-        var stored: [Version: [NodeID: UInt64]] = [:]
+        var storedAt: [Version: [NodeID: UInt64]] = [:]
         var isFinished = false
     }
 
@@ -50,10 +50,10 @@ final class WriteTrace: Sendable {
 
     var isFinished: Bool { state.locked { $0.isFinished } }
 
-    func stored(_ version: Version, by node: NodeID) {
+    func recordStored(_ version: Version, by node: NodeID) {
         state.locked { state in
-            guard state.stored.count < Self.maximumVersions, state.stored[version]?[node] == nil else { return }
-            state.stored[version, default: [:]][node] = WriteTrace.now()
+            guard state.storedAt.count < Self.maximumVersions, state.storedAt[version]?[node] == nil else { return }
+            state.storedAt[version, default: [:]][node] = WriteTrace.now()
         }
     }
 
@@ -61,7 +61,9 @@ final class WriteTrace: Sendable {
     func end(_ outcome: Outcome) -> WritePath? {
         state.locked { state in
             state.isFinished = true
-            guard case .written(let version, _, _, _) = outcome, let stored = state.stored[version] else { return nil }
+            guard case .written(let version, _, _, _) = outcome, let stored = state.storedAt[version] else {
+                return nil
+            }
             return WritePath(
                 chosen: milliseconds(WriteTrace.now()),
                 members: members.map { .init(node: $0.name, onDisk: stored[$0.id].map(milliseconds)) })
@@ -77,9 +79,9 @@ final class WriteTrace: Sendable {
 final class WriteTraces {
     private static let maximumTraces = 64
 
-    private var traced: [WriteTrace] = []
+    private var traces: [WriteTrace] = []
 
-    var isEmpty: Bool { traced.isEmpty }
+    var isEmpty: Bool { traces.isEmpty }
 
     func begin(
         _ operation: Operation, in partition: PartitionID, deadline: UInt64, core: NodeCore,
@@ -88,16 +90,16 @@ final class WriteTraces {
         let members = core.cluster.map?.partitions[Int(partition.rawValue)].everyone ?? []
         let trace = WriteTrace(
             partition: partition, members: members.map { ($0, core.cluster.name(of: $0) ?? "node \($0)") })
-        if traced.count < Self.maximumTraces { traced.append(trace) }
+        if traces.count < Self.maximumTraces { traces.append(trace) }
         core.operations.begin(
             partition, operation, deadline: deadline, from: .client { completion($0, trace.end($0.outcome)) })
     }
 
-    func noteStored(_ partition: PartitionID, _ input: Input) {
+    func recordAcknowledgement(_ partition: PartitionID, _ input: Input) {
         // Drop finished traces, or every later message would be compared with them.
-        traced.removeAll(where: \.isFinished)
+        traces.removeAll(where: \.isFinished)
         guard case .message(let node, let header, .accepted(let sequence)) = input else { return }
         let version = Version(ballot: header.ballot, sequence: sequence)
-        for trace in traced where trace.partition == partition { trace.stored(version, by: node) }
+        for trace in traces where trace.partition == partition { trace.recordStored(version, by: node) }
     }
 }

@@ -11,6 +11,7 @@ struct JournalHistory: Codable, Equatable {
     private struct Start: Codable, Equatable {
         var boot: UInt64
         var nonce: UInt64
+        /// The journal's position before this start wrote anything.
         var found: UInt64
     }
 

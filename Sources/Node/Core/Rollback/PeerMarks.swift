@@ -7,7 +7,7 @@ import Logging
 /// Stores the journal position (mark) that each peer announced last, so that `RollbackGuard` can detect a rollback of
 /// the peer's data directory. There is one mark for each node in the cluster map.
 struct PeerMarks {
-    static let name = "peer_marks"
+    static let metadataName = "peer_marks"
     private static let saveInterval: UInt64 = 2_000
 
     private var marks: [NodeID: JournalMark]
@@ -31,7 +31,7 @@ struct PeerMarks {
         let nodes = Set(map.nodes.map(\.id))
         marks = marks.filter { nodes.contains($0.key) }
         (isDirty, nextSaveAt) = (false, context.now + Self.saveInterval)
-        context.save(marks.values.sorted { $0.node < $1.node }, as: Self.name)
+        context.save(marks.values.sorted { $0.node < $1.node }, as: Self.metadataName)
     }
 }
 
@@ -39,7 +39,7 @@ extension CoreContext {
     /// Stages a value for the journal as a node metadata entry, encoded as JSON.
     func save(_ value: some Encodable, as name: String) {
         do {
-            storage.saveNodeMetadata(name, try Array(JSONEncoder.sorting.encode(value)))
+            storage.saveNodeMetadata(name, try Array(JSONEncoder.sortedKeys.encode(value)))
         } catch {
             logger.error("failed to save node metadata", metadata: ["name": "\(name)", "error": "\(error)"])
         }

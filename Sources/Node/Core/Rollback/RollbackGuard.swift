@@ -24,8 +24,8 @@ final class RollbackGuard {
     private var startPosition: UInt64?
     /// The position of the last journal entry other than a save of the peers' marks. If those saves were announced,
     /// each would cause another save on every peer, and an idle cluster would never stop writing.
-    private var latestChange: UInt64 = 0
-    private var seenPosition: UInt64 = 0
+    private var latestChangePosition: UInt64 = 0
+    private var positionAtLastTick: UInt64 = 0
     private var announced: [NodeID: (mark: JournalMark, at: UInt64)] = [:]
     private var nextExchangeAt: UInt64 = 0
 
@@ -38,25 +38,26 @@ final class RollbackGuard {
         let others = stored.map?.nodes.map(\.id).filter { $0 != cluster.me }
         let siblings = stored.map?.nodes.filter { context.settings.isolatesZones && $0.zone == context.settings.zone }
         gate = StartGate(
-            peers: cluster.level >= ClusterLevel.journalMarks ? others : nil, siblings: Set(siblings?.map(\.id) ?? []),
+            peers: cluster.level >= ClusterLevel.rollbackDetection ? others : nil,
+            siblings: Set(siblings?.map(\.id) ?? []),
             now: context.now)
         for mark in stored.peerMarks { peers.links.remember(mark) }
         saveStart()
     }
 
-    private var isEnabled: Bool { cluster.level >= ClusterLevel.journalMarks }
+    private var isEnabled: Bool { cluster.level >= ClusterLevel.rollbackDetection }
     var allowsElections: Bool { gate.allowsElections(now: context.now) }
     func allowsVotes(with peer: NodeID) -> Bool { gate.allowsVotes(with: peer, now: context.now) }
     var allowsSystemVotes: Bool { gate.allowsSystemVotes(among: cluster.map?.system?.everyone ?? [], now: context.now) }
-    func welcome() { gate.welcome() }
+    func recordControllerConfirmation() { gate.recordControllerConfirmation() }
 
     /// Sends a newly connected peer the mark that this node remembers for it. Call this before anything else is sent to
     /// the peer, which drops replication messages until it has the mark.
-    func connect(_ peer: NodeID) {
+    func peerConnected(_ peer: NodeID) {
         announced[peer] = nil
         guard isEnabled else { return }
         peers.post(.journal(.remembered(marks[peer])), to: peer)
-        if !gate.isAccepted(by: peer) { peers.post(.journal(.query), to: peer) }
+        if !gate.isConfirmed(by: peer) { peers.post(.journal(.query), to: peer) }
     }
 
     /// Handles a peer's message about journal marks. Returns whether the message has revealed a rollback.
@@ -71,10 +72,10 @@ final class RollbackGuard {
         case .remembered(let mark?)
         where mark.belongs(to: cluster.identity) && !history.contains(mark, durable: context.storage.durable):
             guard !cluster.isRolledBack else { break }
-            reject(lost: mark, witness: peer)
+            recordRollback(missingMark: mark, reportedBy: peer)
             return true
         case .remembered:
-            gate.accept(by: peer, now: context.now)
+            gate.recordConfirmation(from: peer, now: context.now)
         }
         return false
     }
@@ -83,29 +84,29 @@ final class RollbackGuard {
         guard context.now >= nextExchangeAt, isEnabled else { return }
         nextExchangeAt = context.now + Self.queryInterval
         saveStart()
-        if context.storage.appended != seenPosition { latestChange = context.storage.appended }
+        if context.storage.appended != positionAtLastTick { latestChangePosition = context.storage.appended }
         marks.save(in: context, map: cluster.map, immediately: false)
-        seenPosition = context.storage.appended
+        positionAtLastTick = context.storage.appended
         // A rejected node must not overwrite the peers' marks, which are the evidence of its rollback.
-        if cluster.refusal == nil { exchange() }
+        if cluster.rejectionReason == nil { exchangeMarks() }
     }
 
     func stop() {
         if isEnabled { marks.save(in: context, map: cluster.map, immediately: true) }
     }
 
-    private func exchange() {
+    private func exchangeMarks() {
         let (durable, now) = (context.storage.durable, context.now)
-        for peer in peers.connected.filter({ !gate.isAccepted(by: $0) }).sorted() {
+        for peer in peers.connected.filter({ !gate.isConfirmed(by: $0) }).sorted() {
             peers.post(.journal(.query), to: peer)
         }
         guard let startPosition, durable >= startPosition,
-            let mark = history.mark(min(latestChange, durable), of: cluster.identity)
+            let mark = history.mark(min(latestChangePosition, durable), of: cluster.identity)
         else { return }
-        let due = peers.connected.filter { peer in
+        let peersToUpdate = peers.connected.filter { peer in
             announced[peer].map { $0.mark != mark && now >= $0.at + Self.announceInterval } ?? true
         }
-        for peer in due.sorted() where gate.isAccepted(by: peer) && allowsVotes(with: peer) {
+        for peer in peersToUpdate.sorted() where gate.isConfirmed(by: peer) && allowsVotes(with: peer) {
             announced[peer] = (mark, now)
             peers.post(.journal(.reached(mark)), to: peer)
         }
@@ -119,14 +120,14 @@ final class RollbackGuard {
 
     /// Records and logs that this node was rolled back. The evidence is saved even if the data directory is a copy from
     /// before cluster version 8, because the peer's message proves that the cluster has reached that version.
-    private func reject(lost mark: JournalMark, witness: NodeID) {
+    private func recordRollback(missingMark mark: JournalMark, reportedBy: NodeID) {
         history.lost = mark
-        cluster.note(lost: mark)
+        cluster.recordRollback(evidence: mark)
         context.save(history, as: Self.historyName)
         context.logger.error(
             "\(ClusterState.rollbackReason)",
             metadata: [
-                "kv.peer": "\(cluster.name(of: witness) ?? witness.description)", "lost_boot": "\(mark.boot)",
+                "kv.peer": "\(cluster.name(of: reportedBy) ?? reportedBy.description)", "lost_boot": "\(mark.boot)",
                 "lost_position": "\(mark.position)",
             ])
     }

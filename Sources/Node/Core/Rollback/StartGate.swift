@@ -5,20 +5,20 @@ import KVProtocols
 /// none: see `RollbackGuard`. Times are in milliseconds.
 struct StartGate {
     /// How long to wait for the remaining peers. Running peers connect within a few round trips.
-    static let wait: UInt64 = 250
-    /// Like `wait`, for votes in the system partition. No client request depends on that partition, so it can also wait
-    /// for peers that are still starting.
-    static let systemWait: UInt64 = 3_000
+    static let peerTimeout: UInt64 = 250
+    /// Like `peerTimeout`, for votes in the system partition. No client request depends on that partition, so it can
+    /// also wait for peers that are still starting.
+    static let systemPartitionTimeout: UInt64 = 3_000
 
     private let startedAt: UInt64
     /// Whether the node need not be checked: a node that starts without a map has cast no votes, and below cluster
     /// version 8 peers do not remember journal positions.
     private let isExempt: Bool
     private let siblings: Set<NodeID>
-    private var pending: Set<NodeID>
-    private var accepted: Set<NodeID> = []
-    private var firstAcceptedAt: UInt64?
-    private var isWelcome = false
+    private var unconfirmedPeers: Set<NodeID>
+    private var confirmedPeers: Set<NodeID> = []
+    private var firstConfirmedAt: UInt64?
+    private var isConfirmedByController = false
 
     /// - Parameters:
     ///   - peers: the peers in the stored map; `nil` if the node need not be checked.
@@ -27,36 +27,40 @@ struct StartGate {
     init(peers: [NodeID]?, siblings: Set<NodeID> = [], now: UInt64) {
         startedAt = now
         isExempt = peers == nil
-        pending = Set(peers ?? [])
-        self.siblings = pending.isSubset(of: siblings) ? [] : siblings
+        unconfirmedPeers = Set(peers ?? [])
+        self.siblings = unconfirmedPeers.isSubset(of: siblings) ? [] : siblings
     }
 
-    mutating func accept(by peer: NodeID, now: UInt64) {
-        accepted.insert(peer)
-        pending.remove(peer)
-        if !siblings.contains(peer) { firstAcceptedAt = firstAcceptedAt ?? now }
+    mutating func recordConfirmation(from peer: NodeID, now: UInt64) {
+        confirmedPeers.insert(peer)
+        unconfirmedPeers.remove(peer)
+        if !siblings.contains(peer) { firstConfirmedAt = firstConfirmedAt ?? now }
     }
 
     /// Records that the controller has checked and accepted the node's journal position.
-    mutating func welcome() { isWelcome = true }
+    mutating func recordControllerConfirmation() { isConfirmedByController = true }
 
-    func isAccepted(by peer: NodeID) -> Bool { accepted.contains(peer) }
+    func isConfirmed(by peer: NodeID) -> Bool { confirmedPeers.contains(peer) }
 
     /// Whether the node may start elections. `allowsVotes` is not enough, because the node can win an election without
     /// any peer if a quorum is a single replica.
-    func allowsElections(now: UInt64) -> Bool { isWelcome || pending.isEmpty || now >= startedAt + Self.wait }
+    func allowsElections(now: UInt64) -> Bool {
+        isConfirmedByController || unconfirmedPeers.isEmpty || now >= startedAt + Self.peerTimeout
+    }
 
     /// Whether the node may vote in the system partition. This condition applies in addition to `allowsVotes`.
     /// - Parameter replicas: the replicas of the system partition.
     func allowsSystemVotes(among replicas: @autoclosure () -> [NodeID], now: UInt64) -> Bool {
-        isWelcome || pending.isDisjoint(with: replicas()) || now >= (firstAcceptedAt ?? now) + Self.systemWait
+        isConfirmedByController || unconfirmedPeers.isDisjoint(with: replicas())
+            || now >= (firstConfirmedAt ?? now) + Self.systemPartitionTimeout
     }
 
     /// Whether the node may exchange votes with the peer. The wait starts with the first response from a peer, so that
     /// it cannot run out while the node has no network.
     func allowsVotes(with peer: NodeID, now: UInt64) -> Bool {
         if isExempt { return true }
-        guard accepted.contains(peer) else { return false }
-        return isWelcome || pending.isEmpty || now >= (firstAcceptedAt ?? now) + Self.wait
+        guard confirmedPeers.contains(peer) else { return false }
+        return isConfirmedByController || unconfirmedPeers.isEmpty
+            || now >= (firstConfirmedAt ?? now) + Self.peerTimeout
     }
 }

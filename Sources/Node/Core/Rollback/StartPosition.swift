@@ -6,14 +6,14 @@
 /// therefore reports the position that it found in the data directory.
 struct StartPosition: Sendable {
     /// The journal's position before this process wrote anything.
-    let found: UInt64
-    private var isWelcome = false
+    let positionAtStart: UInt64
+    private var isConfirmedByController = false
 
-    init(found: UInt64) { self.found = found }
+    init(positionAtStart: UInt64) { self.positionAtStart = positionAtStart }
 
     /// The position to report.
     /// - Parameter durable: the journal's current position.
-    func reported(_ durable: UInt64) -> UInt64 { isWelcome ? durable : found }
+    func positionToReport(_ durable: UInt64) -> UInt64 { isConfirmedByController ? durable : positionAtStart }
 
-    mutating func welcomed() { isWelcome = true }
+    mutating func recordControllerConfirmation() { isConfirmedByController = true }
 }

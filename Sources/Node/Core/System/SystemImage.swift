@@ -10,13 +10,14 @@ import KVStorage
 struct SystemImage {
     private struct Entry: Codable {
         var number: Int
+        /// Which of the two alternating sets of metadata names holds the record: 0 or 1.
         var set: Int
         var parts: Int
         var version: Version
         var checksum: UInt32
     }
 
-    private struct Head: Codable {
+    private struct Header: Codable {
         var state = PartitionState.empty
         var newest = Version.zero
         var entries: [Entry] = []
@@ -24,14 +25,14 @@ struct SystemImage {
 
     /// The key of each record number, in ascending order.
     static let keys = (0..<SystemRequest.maximumRecords).map { Key(unchecked: [UInt8(ascii: "a") + UInt8($0)]) }
-    private static let headName = "system"
+    private static let headerName = "system"
     private static let partBytes = 512 << 10
 
-    private var head = Head()
+    private var header = Header()
     private(set) var records: [Key: Record] = [:]
 
-    var state: PartitionState { head.state }
-    var newest: Version { head.newest }
+    var state: PartitionState { header.state }
+    var newest: Version { header.newest }
 
     init() {}
 
@@ -40,22 +41,26 @@ struct SystemImage {
     ///   because the replica's promises have been lost.
     /// - Throws: `.damaged`, and the backend's errors.
     init(from storage: NodeStorage, isExpected: Bool) throws(StorageError) {
-        guard let bytes = try storage.node(Self.headName) else {
-            if isExpected { throw Self.corrupt("its header is missing") }
+        guard let bytes = try storage.node(Self.headerName) else {
+            if isExpected { throw Self.corruptionError("its header is missing") }
             return
         }
         let body = Array(bytes.dropLast(4))
-        guard Self.withChecksum(body) == bytes else { throw Self.corrupt("checksum mismatch in its header") }
-        do { head = try JSONDecoder().decode(Head.self, from: Data(body)) } catch { throw Self.corrupt("\(error)") }
-        for entry in head.entries {
+        guard Self.withChecksum(body) == bytes else { throw Self.corruptionError("checksum mismatch in its header") }
+        do { header = try JSONDecoder().decode(Header.self, from: Data(body)) } catch {
+            throw Self.corruptionError("\(error)")
+        }
+        for entry in header.entries {
             guard Self.keys.indices ~= entry.number, 0...1_024 ~= entry.parts else {
-                throw Self.corrupt("its header is invalid")
+                throw Self.corruptionError("its header is invalid")
             }
             var value: [UInt8] = []
-            for part in 0..<entry.parts { value += try storage.node(Self.name(entry.number, entry.set, part)) ?? [] }
+            for part in 0..<entry.parts {
+                value += try storage.node(Self.partName(entry.number, entry.set, part)) ?? []
+            }
             let record = Record(version: entry.version, value: value, expiresAt: 0, checksum: entry.checksum)
             guard record.isIntact(for: Self.keys[entry.number]) else {
-                throw Self.corrupt("checksum mismatch in record \(entry.number)")
+                throw Self.corruptionError("checksum mismatch in record \(entry.number)")
             }
             records[Self.keys[entry.number]] = record
         }
@@ -67,12 +72,12 @@ struct SystemImage {
     }
 
     static func metadataNames(in backend: any StorageBackend) throws(StorageError) -> [String] {
-        guard try backend.metadata(.node, headName) != nil else { return [] }
-        var names = [headName]
+        guard try backend.metadata(.node, headerName) != nil else { return [] }
+        var names = [headerName]
         for (number, set) in keys.indices.flatMap({ [($0, 0), ($0, 1)] }) {
             var part = 0
-            while try backend.metadata(.node, name(number, set, part)) != nil {
-                names.append(name(number, set, part))
+            while try backend.metadata(.node, partName(number, set, part)) != nil {
+                names.append(partName(number, set, part))
                 part += 1
             }
         }
@@ -80,52 +85,53 @@ struct SystemImage {
     }
 
     mutating func save(_ state: PartitionState, in storage: NodeStorage) {
-        head.state = state
-        saveHead(replacing: [], in: storage)
+        header.state = state
+        saveHeader(replacing: [], in: storage)
     }
 
     mutating func put(_ key: Key, _ record: Record, in storage: NodeStorage) {
         guard let number = Self.keys.firstIndex(of: key), let value = record.value else {
             preconditionFailure("SystemReplica admits only records that can be stored")
         }
-        let old = head.entries.filter { $0.number == number }
+        let old = header.entries.filter { $0.number == number }
         var entry = Entry(
             number: number, set: old.first?.set == 0 ? 1 : 0, parts: 0, version: record.version,
             checksum: record.checksum)
         for start in stride(from: 0, to: value.count, by: Self.partBytes) {
             storage.saveNodeMetadata(
-                Self.name(number, entry.set, entry.parts), Array(value[start...].prefix(Self.partBytes)))
+                Self.partName(number, entry.set, entry.parts), Array(value[start...].prefix(Self.partBytes)))
             entry.parts += 1
         }
-        head.entries = head.entries.filter { $0.number != number } + [entry]
-        (head.newest, records[key]) = (max(head.newest, record.version), record)
-        saveHead(replacing: old, in: storage)
+        header.entries = header.entries.filter { $0.number != number } + [entry]
+        (header.newest, records[key]) = (max(header.newest, record.version), record)
+        saveHeader(replacing: old, in: storage)
     }
 
     mutating func wipe(keeping state: PartitionState, in storage: NodeStorage) {
-        let old = head.entries
-        (head.state, head.entries, records) = (state, [], [:])
-        saveHead(replacing: old, in: storage)
+        let old = header.entries
+        (header.state, header.entries, records) = (state, [], [:])
+        saveHeader(replacing: old, in: storage)
     }
 
-    private func saveHead(replacing old: [Entry], in storage: NodeStorage) {
+    private func saveHeader(replacing old: [Entry], in storage: NodeStorage) {
         do {
-            storage.saveNodeMetadata(Self.headName, Self.withChecksum(Array(try JSONEncoder.sorting.encode(head))))
+            storage.saveNodeMetadata(
+                Self.headerName, Self.withChecksum(Array(try JSONEncoder.sortedKeys.encode(header))))
         } catch {
             preconditionFailure("the header consists of integers, which JSON can always encode: \(error)")
         }
         for entry in old {
-            for part in 0..<entry.parts { storage.saveNodeMetadata(Self.name(entry.number, entry.set, part), nil) }
+            for part in 0..<entry.parts { storage.saveNodeMetadata(Self.partName(entry.number, entry.set, part), nil) }
         }
     }
 
-    private static func name(_ number: Int, _ set: Int, _ part: Int) -> String { "system_\(number)_\(set)_\(part)" }
+    private static func partName(_ number: Int, _ set: Int, _ part: Int) -> String { "system_\(number)_\(set)_\(part)" }
 
     private static func withChecksum(_ body: [UInt8]) -> [UInt8] {
         body + withUnsafeBytes(of: CRC32C.checksum(body).littleEndian) { Array($0) }
     }
 
-    private static func corrupt(_ cause: String) -> StorageError {
+    private static func corruptionError(_ cause: String) -> StorageError {
         StorageError(
             .damaged,
             "this node's replica of the controller state is corrupt; restore the data directory, or "

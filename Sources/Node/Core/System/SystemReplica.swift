@@ -6,35 +6,35 @@ import KVPeers
 /// Runs the state machine of the system partition, which stores the embedded controller's state. It bypasses the limits
 /// for clients and the disk reserve, because an overloaded or full cluster needs its controller most.
 final class SystemReplica {
-    let board: SystemStatusBoard
+    let statusBoard: SystemStatusBoard
     private(set) var machine: PartitionMachine
     private let context: CoreContext
     private let cluster: ClusterState
     private let peers: Peers
-    private let onChange: () -> Void
+    private let requestHeartbeat: () -> Void
     private var turn: Turn<SystemStore>
     private var gate = DurabilityGate()
     private var loopback: [Outgoing] = []
     private var requests = SystemRequests()
-    private var isTouched = false
+    private var wasStepped = false
     private var hasStatusChanged = false
     private var status = SystemStatus()
     private var publishedAt: UInt64 = 0
     /// The node whose controller sent the last heartbeat response, and the time at which this entry expires. A node
     /// without a replica of the system partition has no other way to know that partition's leader.
-    private var responder: (node: NodeID, until: UInt64)?
+    private var lastResponder: (node: NodeID, until: UInt64)?
 
-    /// - Parameter onChange: called after a change of the leader or of its status, so that the next heartbeat is sent
-    ///   early.
+    /// - Parameter requestHeartbeat: called after a change of the leader or of its status, so that the next heartbeat
+    ///   is sent early.
     init(
-        _ image: SystemImage, board: SystemStatusBoard, context: CoreContext, cluster: ClusterState, peers: Peers,
-        onChange: @escaping () -> Void
+        _ image: SystemImage, statusBoard: SystemStatusBoard, context: CoreContext, cluster: ClusterState, peers: Peers,
+        requestHeartbeat: @escaping () -> Void
     ) {
-        self.board = board
+        self.statusBoard = statusBoard
         self.context = context
         self.cluster = cluster
         self.peers = peers
-        self.onChange = onChange
+        self.requestHeartbeat = requestHeartbeat
         let store = SystemStore(image, storage: context.storage)
         turn = Turn(store)
         machine = Self.makeMachine(store, context, cluster)
@@ -45,10 +45,11 @@ final class SystemReplica {
     /// Whether this replica may vote. Unlike other partitions, the system partition stops voting once a cluster
     /// recovery has fenced its epoch, so that the old controller commits nothing more.
     private var mayVote: Bool {
-        context.storage.failure == nil && cluster.refusal == nil && machine.state.membership.epoch >= cluster.fence
+        context.storage.failure == nil && cluster.rejectionReason == nil
+            && machine.state.membership.epoch >= cluster.fence
     }
 
-    var leading: Heartbeat.Leading? {
+    var leadership: Heartbeat.Leading? {
         guard mayVote, let ballot = machine.leadingBallot else { return nil }
         return Heartbeat.Leading(
             partition: .system, ballot: ballot, epoch: machine.state.membership.epoch, synced: machine.isSynced,
@@ -78,14 +79,14 @@ final class SystemReplica {
     func wipe() {
         requests.abandonAll()
         gate.dropMessages()
-        (loopback, responder) = ([], nil)
+        (loopback, lastResponder) = ([], nil)
         if machine.state != .empty { turn.store.wipe(keeping: .empty) }
         machine = Self.makeMachine(turn.store, context, cluster)
     }
 
     /// Handles an input that `Replicas.stepAll` has passed to all other partitions, if the input applies to this one
     /// too.
-    func observe(_ input: Input) {
+    func handleBroadcast(_ input: Input) {
         switch input {
         case .peerLost, .peerBack, .leaving, .fence, .resign: step(input)
         default: break
@@ -93,7 +94,9 @@ final class SystemReplica {
     }
 
     func receive(_ message: Message, _ header: Header, from node: NodeID) {
-        guard mayVote, admits(message), cluster.mayStore(level: ClusterLevel.embeddedController) else { return }
+        guard mayVote, admits(message), cluster.ensureStorageSupports(level: ClusterLevel.embeddedController) else {
+            return
+        }
         step(.message(from: node, header, message))
     }
 
@@ -103,8 +106,8 @@ final class SystemReplica {
 
     func transferLeadership(to node: NodeID) { machine.transferLeadership(to: node, now: context.now) }
 
-    func note(responder node: NodeID) {
-        responder = (node, context.now + 1_000 + 2 * context.settings.heartbeatMilliseconds)
+    func record(responder node: NodeID) {
+        lastResponder = (node, context.now + 1_000 + 2 * context.settings.heartbeatMilliseconds)
     }
 
     /// Runs a request of the controller. Calls `completion` once, within `SystemRequests.timeout`.
@@ -125,17 +128,17 @@ final class SystemReplica {
         } else if !requests.isEmpty {
             for input in requests.takeInputs(leadingBallot: machine.leadingBallot, now: context.now) { step(input) }
         }
-        releaseHeld()
-        while isTouched || !loopback.isEmpty {
+        releaseDurableMessages()
+        while wasStepped || !loopback.isEmpty {
             while !loopback.isEmpty {
                 let outgoing = loopback.removeFirst()
                 step(.message(from: cluster.me, outgoing.header, outgoing.message))
             }
             step(.turnEnd)
-            isTouched = false
-            releaseHeld()
+            wasStepped = false
+            releaseDurableMessages()
         }
-        if hasStatusChanged || context.now >= publishedAt + 20 { publish() }
+        if hasStatusChanged || context.now >= publishedAt + 20 { publishStatus() }
     }
 
     func stop() {
@@ -180,7 +183,7 @@ final class SystemReplica {
     private func step(_ input: Input) {
         guard context.storage.failure == nil else { return }
         turn.output.removeAll()
-        (turn.now, isTouched) = (context.now, true)
+        (turn.now, wasStepped) = (context.now, true)
         machine.step(input, in: &turn)
         for outgoing in turn.output.now { dispatch(outgoing) }
         for outgoing in turn.output.afterPersist {
@@ -192,7 +195,7 @@ final class SystemReplica {
         hasStatusChanged = hasStatusChanged || turn.output.statusChanged
     }
 
-    private func releaseHeld() {
+    private func releaseDurableMessages() {
         while let held = gate.release(upTo: context.storage.durable) { dispatch(held.outgoing) }
     }
 
@@ -203,18 +206,18 @@ final class SystemReplica {
 
     private var leader: NodeID? {
         if machine.isMember, mayVote { return machine.leader }
-        guard let (node, until) = responder, context.now < until, peers.connected.contains(node) else { return nil }
+        guard let (node, until) = lastResponder, context.now < until, peers.connected.contains(node) else { return nil }
         return node
     }
 
-    private func publish() {
+    private func publishStatus() {
         let isUrgent = leader != status.leader || hasStatusChanged && machine.isLeading
         if cluster.isMapDurable { status.map = cluster.map }
-        (status.leader, status.connected) = (leader, peers.connected)
+        (status.leader, status.connectedPeers) = (leader, peers.connected)
         let ballot = mayVote ? machine.leadingBallot : nil
         status.term = ballot.map { SystemStatus.Term(ballot: $0, epoch: machine.state.membership.epoch) }
         (hasStatusChanged, publishedAt) = (false, context.now)
-        board.publish(status, now: context.now)
-        if isUrgent { onChange() }
+        statusBoard.publish(status, now: context.now)
+        if isUrgent { requestHeartbeat() }
     }
 }

@@ -9,7 +9,7 @@ struct SystemRequests {
         let request: SystemRequest
         let begunAt: UInt64
         /// When to submit the request to the state machine; `nil` while the state machine is processing the request.
-        var dueAt: UInt64?
+        var submitAt: UInt64?
         let completion: (SystemResponse) -> Void
     }
 
@@ -24,20 +24,20 @@ struct SystemRequests {
 
     mutating func add(_ request: SystemRequest, now: UInt64, completion: @escaping (SystemResponse) -> Void) {
         lastID += 1
-        pending.append(Pending(id: lastID, request: request, begunAt: now, dueAt: now, completion: completion))
+        pending.append(Pending(id: lastID, request: request, begunAt: now, submitAt: now, completion: completion))
     }
 
     /// Returns the state machine inputs that start the requests that are ready, and cancel those that have timed out.
     mutating func takeInputs(leadingBallot: Ballot?, now: UInt64) -> [Input] {
         var inputs: [Input] = []
         for (index, entry) in pending.enumerated().reversed() {
-            guard let dueAt = entry.dueAt else {
+            guard let submitAt = entry.submitAt else {
                 if now >= entry.begunAt + Self.timeout { inputs.append(.cancel(id: entry.id)) }
                 continue
             }
-            guard now >= dueAt else { continue }
+            guard now >= submitAt else { continue }
             if let operation = Self.operation(for: entry.request, leadingBallot: leadingBallot) {
-                pending[index].dueAt = nil
+                pending[index].submitAt = nil
                 inputs.append(.operation(id: entry.id, operation, wallMilliseconds: 0))
             } else {
                 pending.remove(at: index).completion(.rejected)
@@ -48,28 +48,28 @@ struct SystemRequests {
 
     mutating func finish(_ id: UInt64, _ outcome: Outcome, now: UInt64) {
         guard let index = pending.firstIndex(where: { $0.id == id }) else { return }
-        let mayWait = now < pending[index].begunAt + Self.electionTimeout
+        let mayRetry = now < pending[index].begunAt + Self.electionTimeout
         let response: SystemResponse
         switch outcome {
-        case .refused(.electing) where mayWait: return pending[index].dueAt = now + 5
+        case .rejected(.electing) where mayRetry: return pending[index].submitAt = now + 5
         case .value(let record): response = .value(record.value ?? [], record.version)
         case .absent: response = .absent
         case .written(let version, _, _, _): response = .written(version)
-        case .refused, .conditionFailed: response = .rejected
+        case .rejected, .conditionFailed: response = .rejected
         default: response = .unknown
         }
         pending.remove(at: index).completion(response)
     }
 
     mutating func abandonAll() {
-        while let entry = pending.popLast() { entry.completion(entry.dueAt == nil ? .unknown : .rejected) }
+        while let entry = pending.popLast() { entry.completion(entry.submitAt == nil ? .unknown : .rejected) }
     }
 
     private static func operation(for request: SystemRequest, leadingBallot: Ballot?) -> Operation? {
         switch request {
         case .read(let number), .readLocally(let number):
             .get(SystemImage.keys[number])
-        case .swap(let number, let value, let version):
+        case .compareAndSwap(let number, let value, let version):
             .put(SystemImage.keys[number], value: value, expiresAt: 0, .version([version]))
         case .create(let number, let value, let ballot):
             ballot == leadingBallot ? .put(SystemImage.keys[number], value: value, expiresAt: 0, .absent) : nil

@@ -7,7 +7,7 @@ import Synchronization
 final class SystemStatusBoard: Sendable {
     /// How many milliseconds a published leadership stays valid. If the status has not been updated for this long, the
     /// event loop is presumably blocked, and the other nodes are electing a new leader.
-    private static let lifetime: UInt64 = 1_000
+    private static let lifetimeMilliseconds: UInt64 = 1_000
 
     private let clock: NodeClock
     private let latest: Mutex<(status: SystemStatus, at: UInt64)>
@@ -21,7 +21,7 @@ final class SystemStatusBoard: Sendable {
 
     var status: SystemStatus {
         let (status, updatedAt) = latest.locked { $0 }
-        guard clock.monotonicMilliseconds() >= updatedAt + Self.lifetime else { return status }
+        guard clock.monotonicMilliseconds() >= updatedAt + Self.lifetimeMilliseconds else { return status }
         var expired = status
         (expired.term, expired.leader) = (nil, nil)
         return expired

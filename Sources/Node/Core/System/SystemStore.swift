@@ -7,7 +7,7 @@ import KVStorage
 struct SystemStore: ReplicaStore {
     private let storage: NodeStorage
     private var image: SystemImage
-    private var savedAt: UInt64 = 0
+    private var savedStatePosition: UInt64 = 0
     private(set) var digest = PartitionDigest()
 
     init(_ image: SystemImage, storage: NodeStorage) {
@@ -20,7 +20,7 @@ struct SystemStore: ReplicaStore {
 
     var state: PartitionState { image.state }
     var newest: Version { image.newest }
-    var isStateDurable: Bool { storage.durable >= savedAt }
+    var isStateDurable: Bool { storage.durable >= savedStatePosition }
     var digestSeed: UInt64 { storage.digestSeed }
     var hasTimeForScans: Bool { true }
     var valueOfAbsentKey: [UInt8]? { SystemRequest.emptyValue }
@@ -45,14 +45,14 @@ struct SystemStore: ReplicaStore {
 
     mutating func save(_ state: PartitionState) {
         image.save(state, in: storage)
-        savedAt = storage.appended
+        savedStatePosition = storage.appended
     }
 
     mutating func wipe() { wipe(keeping: state) }
 
     mutating func wipe(keeping state: PartitionState) {
         image.wipe(keeping: state, in: storage)
-        (digest, savedAt) = (PartitionDigest(), storage.appended)
+        (digest, savedStatePosition) = (PartitionDigest(), storage.appended)
     }
 
     // `SystemReplica` admits no transactions or tombstones, and records in memory always match their digest.

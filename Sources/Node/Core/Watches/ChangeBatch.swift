@@ -5,7 +5,7 @@ import Synchronization
 /// Changes from one response of a leader. Watchers of the same keys share a batch, so its memory is counted once.
 final class ChangeBatch: Sendable {
     /// The total size of the batches that a node's watchers still hold.
-    final class Memory: Sendable {
+    final class MemoryUsage: Sendable {
         fileprivate let used = Atomic(0)
 
         var bytes: Int { used.load(ordering: .relaxed) }
@@ -13,9 +13,9 @@ final class ChangeBatch: Sendable {
 
     let changes: [ChosenChange]
     let bytes: Int
-    private let memory: Memory
+    private let memory: MemoryUsage
 
-    init(_ changes: [ChosenChange], in memory: Memory) {
+    init(_ changes: [ChosenChange], in memory: MemoryUsage) {
         self.changes = changes
         self.memory = memory
         bytes = changes.reduce(0) { $0 + $1.key.bytes.count + ($1.record.value?.count ?? 0) + 256 }

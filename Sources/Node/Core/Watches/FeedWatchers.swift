@@ -6,7 +6,7 @@ import KVReplication
 final class FeedWatchers {
     private final class Group {
         var watchers: [Watcher] = []
-        var matched: [ChosenChange] = []
+        var matchedChanges: [ChosenChange] = []
     }
 
     let feed: WatchFeed
@@ -14,7 +14,7 @@ final class FeedWatchers {
     /// Each watcher's index in its group.
     private var indexByWatcher: [Int: Int] = [:]
     /// The number of watched prefixes, by prefix length.
-    private var lengths: [Int: Int] = [:]
+    private var prefixCountByLength: [Int: Int] = [:]
 
     init(_ feed: WatchFeed) { self.feed = feed }
 
@@ -23,7 +23,7 @@ final class FeedWatchers {
 
     func add(_ watcher: Watcher) {
         let group: Group = groups[watcher.scope] ?? Group()
-        if groups.updateValue(group, forKey: watcher.scope) == nil { count(watcher.scope, 1) }
+        if groups.updateValue(group, forKey: watcher.scope) == nil { adjustPrefixCount(watcher.scope, 1) }
         indexByWatcher[watcher.id] = group.watchers.count
         group.watchers.append(watcher)
     }
@@ -39,32 +39,35 @@ final class FeedWatchers {
         }
         guard group.watchers.isEmpty else { return }
         groups[watcher.scope] = nil
-        count(watcher.scope, -1)
+        adjustPrefixCount(watcher.scope, -1)
     }
 
-    private func count(_ scope: WatchScope, _ step: Int) {
-        guard !scope.isKey else { return }
-        let count: Int = lengths[scope.prefix.count, default: 0] + step
-        lengths[scope.prefix.count] = count == 0 ? nil : count
+    private func adjustPrefixCount(_ scope: WatchScope, _ delta: Int) {
+        guard !scope.isExactKey else { return }
+        let count: Int = prefixCountByLength[scope.prefix.count, default: 0] + delta
+        prefixCountByLength[scope.prefix.count] = count == 0 ? nil : count
     }
 
     /// Calls `body` once for each scope that matches some of the changes, with those changes and the scope's watchers.
     func distribute(_ changes: [ChosenChange], _ body: ([ChosenChange], [Watcher]) -> Void) {
-        var found: [Group] = []
+        var matchedGroups: [Group] = []
         func match(_ change: ChosenChange, _ prefix: [UInt8], isKey: Bool) {
-            guard let group = groups[WatchScope(prefix: prefix, isKey: isKey, values: feed.scope.values)] else {
+            guard
+                let group = groups[
+                    WatchScope(prefix: prefix, isExactKey: isKey, includesValues: feed.scope.includesValues)]
+            else {
                 return
             }
-            if group.matched.isEmpty { found.append(group) }
-            group.matched.append(change)
+            if group.matchedChanges.isEmpty { matchedGroups.append(group) }
+            group.matchedChanges.append(change)
         }
-        let lengths: [Int] = lengths.keys.sorted()
+        let lengths: [Int] = prefixCountByLength.keys.sorted()
         for change in changes {
             match(change, change.key.bytes, isKey: true)
             for length in lengths where length <= change.key.bytes.count {
                 match(change, Array(change.key.bytes.prefix(length)), isKey: false)
             }
         }
-        for group in found { body(exchange(&group.matched, with: []), group.watchers) }
+        for group in matchedGroups { body(exchange(&group.matchedChanges, with: []), group.watchers) }
     }
 }

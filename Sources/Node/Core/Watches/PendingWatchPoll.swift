@@ -20,15 +20,16 @@ final class PendingWatchPoll {
     private let receivedAt: UInt64
     private let deadline: UInt64
     private var completion: (@Sendable (PeerReply?) -> Void)?
-    private var found: [ChosenChange] = []
-    private var foundBytes: Int = 0
-    private var lost: [PartitionID] = []
+    private var collectedChanges: [ChosenChange] = []
+    private var collectedBytes: Int = 0
+    /// The partitions in which the leader no longer has all changes after the requested position.
+    private var partitionsWithGaps: [PartitionID] = []
     private var unavailable: [PartitionID] = []
     /// The indices in `partitions` for which the leader has not been able to report changes yet.
-    private var unconfirmed: Set<Int> = []
+    private var unconfirmedIndices: Set<Int> = []
     /// The indices in `partitions` that must be examined again even without new changes.
-    private var unfinished: Set<Int> = []
-    private var isNew: Bool = true
+    private var indicesToRetry: Set<Int> = []
+    private var isFirstUpdate: Bool = true
     /// Whether a partition that had no position has received its first one.
     private var hasInitialPositions: Bool = false
 
@@ -55,41 +56,48 @@ final class PendingWatchPoll {
     }
 
     var isFinished: Bool { completion == nil }
-    var isGathering: Bool { !found.isEmpty }
-    private var isFull: Bool { found.count >= Self.maximumChanges || foundBytes >= Self.maximumBytes }
+    var isGathering: Bool { !collectedChanges.isEmpty }
+    private var isFull: Bool { collectedChanges.count >= Self.maximumChanges || collectedBytes >= Self.maximumBytes }
 
     func fail() { completion.take()?(nil) }
 
     /// Collects new changes, and responds if the response is complete or the deadline has passed.
     /// - Parameters:
     ///   - changed: the partitions that have new changes, each with a cached lookup that all polls share.
-    ///   - retries: whether to examine the partitions in `unfinished` again.
-    func update(changed: inout [PartitionChanges], retries: Bool, now: UInt64, _ lookup: WatchPollQueue.ChangeLookup) {
+    ///   - shouldRetry: whether to examine the partitions in `indicesToRetry` again.
+    func update(
+        changed: inout [PartitionChanges], shouldRetry: Bool, now: UInt64, _ lookup: WatchPollQueue.ChangeLookup
+    ) {
         guard !isFinished else { return }
-        if isNew {
+        if isFirstUpdate {
             // The starting partition varies. Otherwise busy partitions could fill every response and starve the rest.
             for step in partitions.indices { examine((step + Int(now % 65_536)) % partitions.count, lookup) }
-            isNew = false
+            isFirstUpdate = false
         } else {
             for index in changed.indices { examine(&changed[index], lookup) }
-            if retries, !unfinished.isEmpty {
-                for watchedIndex in unfinished.sorted() { examine(watchedIndex, lookup) }
+            if shouldRetry, !indicesToRetry.isEmpty {
+                for watchedIndex in indicesToRetry.sorted() { examine(watchedIndex, lookup) }
             }
         }
         guard isComplete(now: now) else { return }
-        let reached: [WatchedPartition] = partitions.indices.filter { !unconfirmed.contains($0) }.map { partitions[$0] }
-        completion.take()?(.changes(exchange(&found, with: []), reached: reached, lost: lost, unavailable: unavailable))
+        let reached: [WatchedPartition] = partitions.indices.filter { !unconfirmedIndices.contains($0) }.map {
+            partitions[$0]
+        }
+        completion.take()?(
+            .changes(
+                exchange(&collectedChanges, with: []), reached: reached, lost: partitionsWithGaps,
+                unavailable: unavailable))
     }
 
     private func isComplete(now: UInt64) -> Bool {
-        if now >= deadline || isFull || !lost.isEmpty || !unavailable.isEmpty { return true }
-        if hasInitialPositions, unconfirmed.isEmpty { return true }
-        return !found.isEmpty && now >= receivedAt + gatherMilliseconds
+        if now >= deadline || isFull || !partitionsWithGaps.isEmpty || !unavailable.isEmpty { return true }
+        if hasInitialPositions, unconfirmedIndices.isEmpty { return true }
+        return !collectedChanges.isEmpty && now >= receivedAt + gatherMilliseconds
     }
 
     private func examine(_ partitionChanges: inout PartitionChanges, _ lookup: WatchPollQueue.ChangeLookup) {
         guard let watchedIndex = indexByPartition[partitionChanges.partition], !isFull else { return }
-        guard unfinished.isEmpty, let version = partitions[watchedIndex].version else {
+        guard indicesToRetry.isEmpty, let version = partitions[watchedIndex].version else {
             return examine(watchedIndex, lookup)
         }
         if partitionChanges.cached?.after != version {
@@ -103,37 +111,37 @@ final class PendingWatchPoll {
             return examine(watchedIndex, lookup)
         }
         partitions[watchedIndex].version = upTo
-        take(changes)
+        collect(changes)
     }
 
     private func examine(_ watchedIndex: Int, _ lookup: WatchPollQueue.ChangeLookup) {
         let watched: WatchedPartition = partitions[watchedIndex]
         guard !isFull else { return }
-        if !unfinished.isEmpty { unfinished.remove(watchedIndex) }
+        if !indicesToRetry.isEmpty { indicesToRetry.remove(watchedIndex) }
         switch lookup(watched.partition, watched.version, prefix, Self.maximumChanges) {
         case .reported(let changes, let upTo):
             if watched.version == nil { hasInitialPositions = true }
             partitions[watchedIndex].version = upTo
-            take(changes)
+            collect(changes)
             // Changes of other keys count against the limit, so more may follow.
             if changes.count >= Self.maximumChanges { examine(watchedIndex, lookup) }
         case .lost(let upTo):
-            lost.append(watched.partition)
+            partitionsWithGaps.append(watched.partition)
             partitions[watchedIndex].version = upTo
         case .notYet:
-            unfinished.insert(watchedIndex)
-            if isNew { unconfirmed.insert(watchedIndex) }
+            indicesToRetry.insert(watchedIndex)
+            if isFirstUpdate { unconfirmedIndices.insert(watchedIndex) }
             return
         case .notLeading, nil: unavailable.append(watched.partition)
         }
-        if !unconfirmed.isEmpty { unconfirmed.remove(watchedIndex) }
+        if !unconfirmedIndices.isEmpty { unconfirmedIndices.remove(watchedIndex) }
     }
 
-    private func take(_ changes: [ChosenChange]) {
+    private func collect(_ changes: [ChosenChange]) {
         for var change in changes where change.key.hasPrefix(prefix) && !change.key.isProbe {
             if !values, change.record.value != nil { change.record.value = [] }
-            found.append(change)
-            foundBytes += Self.bytes(of: change)
+            collectedChanges.append(change)
+            collectedBytes += Self.bytes(of: change)
         }
     }
 }

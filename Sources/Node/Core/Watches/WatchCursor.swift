@@ -30,10 +30,10 @@ public struct WatchCursor: Hashable, Sendable {
     func bytes(since checkpoint: (id: UInt64, cursor: WatchCursor)?) -> [UInt8] {
         let changed = versions.indices.filter { versions[$0] != checkpoint?.cursor.versions[$0] }
         var bytes = encode(changed.map { versions[$0] }, as: .sparse)
-        WatchCursor.put(checkpoint?.id ?? 0, to: &bytes)
-        WatchCursor.put(UInt64(versions.count), to: &bytes)
+        WatchCursor.appendVarint(checkpoint?.id ?? 0, to: &bytes)
+        WatchCursor.appendVarint(UInt64(versions.count), to: &bytes)
         for (previous, index) in zip([-1] + changed, changed) {
-            WatchCursor.put(UInt64(index - previous - 1), to: &bytes)
+            WatchCursor.appendVarint(UInt64(index - previous - 1), to: &bytes)
         }
         return bytes
     }
@@ -50,51 +50,55 @@ public struct WatchCursor: Hashable, Sendable {
     private func encode(_ versions: [Version?], as format: Format) -> [UInt8] {
         var bytes = [format.rawValue]
         withUnsafeBytes(of: cluster.littleEndian) { bytes += $0 }
-        WatchCursor.put(UInt64(versions.count), to: &bytes)
-        var last = Ballot.zero
+        WatchCursor.appendVarint(UInt64(versions.count), to: &bytes)
+        var previousBallot = Ballot.zero
         for version in versions {
             // Adjacent partitions often have the same ballot: the same leader, from the same election.
             let ballot = version?.ballot ?? .zero
-            WatchCursor.put(ballot == last ? 0 : ballot.counter + 1, to: &bytes)
-            if ballot != last { WatchCursor.put(UInt64(ballot.node.rawValue), to: &bytes) }
-            WatchCursor.put(version.map { $0.sequence + 1 } ?? 0, to: &bytes)
-            last = ballot
+            WatchCursor.appendVarint(ballot == previousBallot ? 0 : ballot.counter + 1, to: &bytes)
+            if ballot != previousBallot { WatchCursor.appendVarint(UInt64(ballot.node.rawValue), to: &bytes) }
+            WatchCursor.appendVarint(version.map { $0.sequence + 1 } ?? 0, to: &bytes)
+            previousBallot = ballot
         }
         return bytes
     }
 
     /// Decodes a cursor. Returns `nil` if the bytes are not a valid cursor.
     public init?(bytes: [UInt8]) {
-        var rest = bytes[...]
-        guard let format = rest.popFirst().flatMap({ Format(rawValue: $0) }), rest.count >= 8 else { return nil }
-        cluster = rest.prefix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) }
-        rest = rest.dropFirst(8)
-        guard let count = WatchCursor.take(&rest), count <= UInt64(rest.count) else { return nil }
+        var remaining = bytes[...]
+        guard let format = remaining.popFirst().flatMap({ Format(rawValue: $0) }), remaining.count >= 8 else {
+            return nil
+        }
+        cluster = remaining.prefix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) }
+        remaining = remaining.dropFirst(8)
+        guard let count = WatchCursor.takeVarint(&remaining), count <= UInt64(remaining.count) else { return nil }
         versions = []
         versions.reserveCapacity(Int(count))
-        var last = Ballot.zero
+        var previousBallot = Ballot.zero
         for _ in 0..<count {
-            guard let counter = WatchCursor.take(&rest) else { return nil }
+            guard let counter = WatchCursor.takeVarint(&remaining) else { return nil }
             if counter > 0 {
-                guard let node = WatchCursor.take(&rest).flatMap({ UInt32(exactly: $0) }) else { return nil }
-                last = Ballot(counter: counter - 1, node: NodeID(node))
+                guard let node = WatchCursor.takeVarint(&remaining).flatMap({ UInt32(exactly: $0) }) else { return nil }
+                previousBallot = Ballot(counter: counter - 1, node: NodeID(node))
             }
-            guard let sequence = WatchCursor.take(&rest) else { return nil }
-            versions.append(sequence == 0 ? nil : Version(ballot: last, sequence: sequence - 1))
+            guard let sequence = WatchCursor.takeVarint(&remaining) else { return nil }
+            versions.append(sequence == 0 ? nil : Version(ballot: previousBallot, sequence: sequence - 1))
         }
-        guard format == .full || readSparseTrailer(&rest), rest.isEmpty else { return nil }
+        guard format == .full || readSparseTrailer(&remaining), remaining.isEmpty else { return nil }
     }
 
     /// Reads the trailer of the sparse format and moves the versions to their partitions. Returns whether the trailer
     /// is valid.
-    private mutating func readSparseTrailer(_ rest: inout ArraySlice<UInt8>) -> Bool {
-        guard let id = WatchCursor.take(&rest), let count = WatchCursor.take(&rest), count <= 16_384 else {
+    private mutating func readSparseTrailer(_ remaining: inout ArraySlice<UInt8>) -> Bool {
+        guard let id = WatchCursor.takeVarint(&remaining), let count = WatchCursor.takeVarint(&remaining),
+            count <= 16_384
+        else {
             return false
         }
         var all = [Version?](repeating: nil, count: Int(count))
         var next: UInt64 = 0
         for version in versions {
-            guard let skipped = WatchCursor.take(&rest), skipped < count - next else { return false }
+            guard let skipped = WatchCursor.takeVarint(&remaining), skipped < count - next else { return false }
             all[Int(next + skipped)] = version
             next += skipped + 1
         }
@@ -103,16 +107,16 @@ public struct WatchCursor: Hashable, Sendable {
     }
 
     /// Writes a varint: seven bits per byte, lowest first. The eighth bit is set if more bytes follow.
-    private static func put(_ number: UInt64, to bytes: inout [UInt8]) {
-        var rest = number
-        while rest > 0x7F {
-            bytes.append(UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
+    private static func appendVarint(_ number: UInt64, to bytes: inout [UInt8]) {
+        var remaining = number
+        while remaining > 0x7F {
+            bytes.append(UInt8(truncatingIfNeeded: remaining) | 0x80)
+            remaining >>= 7
         }
-        bytes.append(UInt8(truncatingIfNeeded: rest))
+        bytes.append(UInt8(truncatingIfNeeded: remaining))
     }
 
-    private static func take(_ bytes: inout ArraySlice<UInt8>) -> UInt64? {
+    private static func takeVarint(_ bytes: inout ArraySlice<UInt8>) -> UInt64? {
         var number: UInt64 = 0
         for shift in stride(from: 0 as UInt64, through: 56, by: 7) {
             guard let byte = bytes.popFirst() else { return nil }

@@ -29,13 +29,13 @@ final class WatchDriver: WatchRoutes {
 
     var hasBacklog: Bool { hub.hasBacklog }
 
-    func turn() {
+    func runTurn() {
         guard inbox.hasEvents || hub.feedCount > 0 || hub.hasBacklog else { return }
         var replies: [(poll: WatchPoll, reply: PeerReply?)] = []
         for event in inbox.takeEvents() {
             switch event {
             case .join(let id, let scope, let start): hub.join(id, scope, from: start, now: context.now)
-            case .wait(let id): hub.wait(id, now: context.now)
+            case .wait(let id): hub.markReady(id, now: context.now)
             case .leave(let id): hub.leave(id)
             case .reply(let poll, let reply): replies.append((poll, reply))
             }
@@ -46,7 +46,7 @@ final class WatchDriver: WatchRoutes {
                 inbox.leave(id)
                 continue
             }
-            if inbox.deliver(delivery, to: id) { hub.wait(id, now: context.now) }
+            if inbox.deliver(delivery, to: id) { hub.markReady(id, now: context.now) }
         }
         for poll in work.polls {
             requests.sendRequest(poll.node, poll.request, deadline: context.now + Self.timeoutMilliseconds) { [inbox] in

@@ -14,7 +14,7 @@ final class WatchFeed {
     /// The ID of the watcher for which the feed was created.
     let id: Int
     let scope: WatchScope
-    let ids = SharedWatchIDs()
+    let sharedEventIDs = SharedWatchIDs()
     private(set) var cursor: WatchCursor
     /// The leader of each partition that the feed follows.
     private(set) var leaders: [Int: NodeID] = [:]
@@ -23,10 +23,11 @@ final class WatchFeed {
     /// The partitions that need a probe: the feed does not follow them, and no probe is in flight.
     private var unprobed: [Int]
     /// The leaders that need a new poll.
-    private var due: Set<NodeID> = []
+    private var leadersToPoll: Set<NodeID> = []
+    /// The generation of the current poll to each leader. A response to an earlier generation is ignored.
     private var generations: [NodeID: Int] = [:]
     /// The leaders whose last response reached its size limit.
-    private var backlogged: Set<NodeID> = []
+    private var backloggedLeaders: Set<NodeID> = []
     /// Whether the feed may end soon, as it does when a lock waiter leaves after one change. The feed's polls are then
     /// short, because a poll cannot be withdrawn from its leader.
     private var mayEndSoon: Bool = false
@@ -39,35 +40,36 @@ final class WatchFeed {
         unprobed = Array(partitions)
     }
 
-    var followsAll: Bool { leaders.count == partitions.count }
+    var followsAllPartitions: Bool { leaders.count == partitions.count }
 
     /// Whether the feed receives the changes in the given partitions as they are committed. The range must be a single
     /// partition, or all of the feed's partitions.
-    func isCurrent(in some: Range<Int>) -> Bool {
-        guard some.count == 1 else { return followsAll && backlogged.isEmpty }
-        return leaders[some.lowerBound].map { !backlogged.contains($0) } ?? false
+    func isCurrent(in range: Range<Int>) -> Bool {
+        guard range.count == 1 else { return followsAllPartitions && backloggedLeaders.isEmpty }
+        return leaders[range.lowerBound].map { !backloggedLeaders.contains($0) } ?? false
     }
 
     func takeProbes(now: UInt64, routes: some WatchRoutes) -> [WatchPoll] {
         guard !unprobed.isEmpty else { return [] }
-        unfollowed.failed(unprobed, now: now)
+        unfollowed.markUnfollowed(unprobed, now: now)
         let groups: [NodeID?: [Int]] = Dictionary(grouping: unprobed, by: routes.leader)
         unprobed = groups[nil] ?? []
         return groups.keys.compactMap { $0 }.sorted().map {
-            poll(.probe(feed: id), $0, groups[$0] ?? [], wait: Self.shortWaitMilliseconds)
+            makePoll(.probe(feed: id), $0, groups[$0] ?? [], wait: Self.shortWaitMilliseconds)
         }
     }
 
     func takePolls() -> [WatchPoll] {
-        exchange(&due, with: []).sorted().compactMap { node in
+        exchange(&leadersToPoll, with: []).sorted().compactMap { node in
             let led: [Int] = partitions.filter { leaders[$0] == node }
             guard !led.isEmpty else {
-                backlogged.remove(node)
+                backloggedLeaders.remove(node)
                 return nil
             }
-            return poll(
+            return makePoll(
                 .follow(feed: id, generation: generations[node, default: 0]), node, led,
-                wait: backlogged.contains(node) || mayEndSoon ? Self.shortWaitMilliseconds : Self.waitMilliseconds)
+                wait: backloggedLeaders.contains(node) || mayEndSoon
+                    ? Self.shortWaitMilliseconds : Self.waitMilliseconds)
         }
     }
 
@@ -82,10 +84,10 @@ final class WatchFeed {
     func advance(by response: WatchPoll.Response, to poll: WatchPoll) -> Bool {
         // Assign only changed versions. An unchanged cursor then keeps its copy-on-write storage, which makes it cheap
         // to compare.
-        for (index, version) in response.reached where cursor.versions[index] != version {
+        for (index, version) in response.newPositions where cursor.versions[index] != version {
             cursor.versions[index] = version
         }
-        let confirmed: [Int] = poll.confirmed(by: response)
+        let confirmed: [Int] = poll.confirmedPartitions(in: response)
         if confirmed.count < poll.partitions.count {
             let failed: [Int] = Set(poll.partitions.map(\.index)).subtracting(confirmed).sorted()
             for index in failed { leaders[index] = nil }
@@ -95,18 +97,18 @@ final class WatchFeed {
         if case .probe = poll.purpose {
             guard !confirmed.isEmpty else { return false }
             for index in confirmed { leaders[index] = poll.node }
-            unfollowed.followed(confirmed)
+            unfollowed.markFollowed(confirmed)
         } else {
-            hasCaughtUp = backlogged.remove(poll.node) != nil
+            hasCaughtUp = backloggedLeaders.remove(poll.node) != nil
         }
-        if PendingWatchPoll.mayBeFull(response.changes) { backlogged.insert(poll.node) }
+        if PendingWatchPoll.mayBeFull(response.changes) { backloggedLeaders.insert(poll.node) }
         generations[poll.node, default: 0] += 1
-        due.insert(poll.node)
-        mayEndSoon = scope.isKey && !response.changes.isEmpty
+        leadersToPoll.insert(poll.node)
+        mayEndSoon = scope.isExactKey && !response.changes.isEmpty
         return hasCaughtUp
     }
 
-    private func poll(_ purpose: WatchPoll.Purpose, _ node: NodeID, _ requested: [Int], wait: UInt32) -> WatchPoll {
+    private func makePoll(_ purpose: WatchPoll.Purpose, _ node: NodeID, _ requested: [Int], wait: UInt32) -> WatchPoll {
         WatchPoll(
             purpose: purpose, node: node, scope: scope,
             partitions: requested.map { WatchedPartition($0, after: cursor.versions[$0]) }, waitMilliseconds: wait)

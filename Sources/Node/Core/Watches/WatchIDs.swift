@@ -9,23 +9,25 @@ package struct WatchIDs: Sendable {
     package typealias ID = (bytes: [UInt8], cost: Int)
 
     private let node: any NodeService
-    private let reader: String?
-    private var own = CursorEncoder()
+    private let readOnlyToken: String?
+    private var unsharedEncoder = CursorEncoder()
 
-    /// - Parameter reader: the name of the client's token if it is read-only; `nil` if the client may write.
-    package init(node: any NodeService, reader: String?) {
+    /// - Parameter readOnlyToken: the name of the client's token if it is read-only; `nil` if the client may write.
+    package init(node: any NodeService, readOnlyToken: String?) {
         self.node = node
-        self.reader = reader
+        self.readOnlyToken = readOnlyToken
     }
 
     /// Encodes the position after a report. Also call this method every few seconds while the cursor is unchanged, so
     /// that the checkpoint that the ID refers to is saved again. O(partitions) for the first watcher that reaches a
     /// position, and O(1) for the other watchers of its feed.
     package mutating func encode(positionAfter report: WatchReport) -> ID {
-        guard let shared = report.ids else { return own.encode(report.cursor, reader: reader, on: node) }
-        own = CursorEncoder()
-        return shared.encoders.locked { [reader, node] in
-            $0[reader, default: CursorEncoder()].encode(report.cursor, reader: reader, on: node)
+        guard let shared = report.sharedEventIDs else {
+            return unsharedEncoder.encode(report.cursor, readOnlyToken: readOnlyToken, on: node)
+        }
+        unsharedEncoder = CursorEncoder()
+        return shared.encoders.locked { [readOnlyToken, node] in
+            $0[readOnlyToken, default: CursorEncoder()].encode(report.cursor, readOnlyToken: readOnlyToken, on: node)
         }
     }
 }
@@ -49,24 +51,24 @@ private struct CursorEncoder: Sendable {
     private var checkpoint: (id: UInt64, cursor: WatchCursor)?
     private var nextSaveAt: UInt64 = 0
 
-    mutating func encode(_ cursor: WatchCursor, reader: String?, on node: any NodeService) -> WatchIDs.ID {
+    mutating func encode(_ cursor: WatchCursor, readOnlyToken: String?, on node: any NodeService) -> WatchIDs.ID {
         defer { saveIfDue(on: node) }
         if let last, last.cursor == cursor { return last.id }
         let full: [UInt8] = cursor.bytes
         let fits: Bool = full.count <= Self.maximumBytes || node.level < ClusterLevel.watchContinuity
-        let bytes: [UInt8] = fits ? full : shorten(cursor, reader: reader)
+        let bytes: [UInt8] = fits ? full : shorten(cursor, readOnlyToken: readOnlyToken)
         let id: WatchIDs.ID = (bytes, full.count)
         last = (cursor, id)
         return id
     }
 
-    private mutating func shorten(_ cursor: WatchCursor, reader: String?) -> [UInt8] {
+    private mutating func shorten(_ cursor: WatchCursor, readOnlyToken: String?) -> [UInt8] {
         let short: [UInt8] = cursor.bytes(since: checkpoint)
         // The checkpoint may come from another watcher that is further ahead. It is unusable if it would supply
         // versions for partitions in which this cursor has no position yet.
-        let isExact: Bool = checkpoint.map { cursor.completed(from: $0.cursor) == cursor } ?? true
-        if isExact, short.count <= Self.maximumBytes { return short }
-        checkpoint = (WatchCheckpoints.newID(reader: reader), cursor)
+        let isCheckpointUsable: Bool = checkpoint.map { cursor.completed(from: $0.cursor) == cursor } ?? true
+        if isCheckpointUsable, short.count <= Self.maximumBytes { return short }
+        checkpoint = (WatchCheckpoints.newID(readOnlyToken: readOnlyToken), cursor)
         nextSaveAt = 0
         return cursor.bytes(since: checkpoint)
     }

@@ -9,22 +9,24 @@ import Synchronization
 final class WatchInbox: Sendable {
     enum Event: Sendable {
         case join(Int, WatchScope, WatchCursor)
+        /// The watch with this ID is ready for its next delivery.
         case wait(Int)
         case leave(Int)
+        /// A leader's reply to a poll; `nil` if no reply arrived in time.
         case reply(WatchPoll, PeerReply?)
     }
 
     private typealias Waiter = CheckedContinuation<Watcher.Delivery?, Never>
 
     private struct Watch {
-        let shortcut: WatchShortcut?
+        let fastPath: WatchFastPath?
         /// The watch's task, while it waits for a delivery.
         var waiter: Waiter?
     }
 
     private struct State {
         var events: [Event] = []
-        var open: [Int: Watch] = [:]
+        var openWatches: [Int: Watch] = [:]
         var lastID: Int = 0
         var isClosed: Bool = false
     }
@@ -37,11 +39,12 @@ final class WatchInbox: Sendable {
 
     // MARK: Called by watch tasks
 
-    func join(_ scope: WatchScope, from start: WatchCursor, shortcut: WatchShortcut? = nil) -> Int {
+    /// Opens a watch, and returns its ID.
+    func join(_ scope: WatchScope, from start: WatchCursor, fastPath: WatchFastPath? = nil) -> Int {
         state.locked { state in
             state.lastID += 1
             if !state.isClosed {
-                state.open[state.lastID] = Watch(shortcut: shortcut)
+                state.openWatches[state.lastID] = Watch(fastPath: fastPath)
                 state.events.append(.join(state.lastID, scope, start))
             }
             return state.lastID
@@ -52,8 +55,8 @@ final class WatchInbox: Sendable {
     func next(for id: Int) async -> Watcher.Delivery? {
         await withCheckedContinuation { waiter in
             let isOpen: Bool = state.locked { state in
-                guard let index = state.open.index(forKey: id) else { return false }
-                state.open.values[index].waiter = waiter
+                guard let index = state.openWatches.index(forKey: id) else { return false }
+                state.openWatches.values[index].waiter = waiter
                 state.events.append(.wait(id))
                 return true
             }
@@ -63,14 +66,14 @@ final class WatchInbox: Sendable {
 
     /// Ends a watch. Idempotent.
     func leave(_ id: Int) {
-        guard let watch = state.locked({ $0.open.removeValue(forKey: id) }) else { return }
+        guard let watch = state.locked({ $0.openWatches.removeValue(forKey: id) }) else { return }
         post(.leave(id))
         watch.waiter?.resume(returning: nil)
     }
 
     /// Ends the watches that are open now.
     func endAll() {
-        for id in state.locked({ Array($0.open.keys) }) { leave(id) }
+        for id in state.locked({ Array($0.openWatches.keys) }) { leave(id) }
     }
 
     // MARK: Called by the core
@@ -90,14 +93,14 @@ final class WatchInbox: Sendable {
     /// Passes a delivery to the watch's fast path if possible, and otherwise to its task. Returns whether the watch is
     /// already ready for its next delivery. If not, a `wait` event follows when the watch becomes ready.
     func deliver(_ delivery: Watcher.Delivery, to id: Int) -> Bool {
-        if delivery.bytes <= WatchShortcut.maximumBytes, let shortcut = state.locked({ $0.open[id]?.shortcut }) {
-            guard shortcut.loop.inEventLoop else {
-                shortcut.loop.execute { if self.deliver(delivery, to: id) { self.post(.wait(id)) } }
+        if delivery.bytes <= WatchFastPath.maximumBytes, let fastPath = state.locked({ $0.openWatches[id]?.fastPath }) {
+            guard fastPath.loop.inEventLoop else {
+                fastPath.loop.execute { if self.deliver(delivery, to: id) { self.post(.wait(id)) } }
                 return false
             }
-            if shortcut.take(delivery.report) { return true }
+            if fastPath.trySend(delivery.report) { return true }
         }
-        state.locked { $0.open[id]?.waiter.take() }?.resume(returning: delivery)
+        state.locked { $0.openWatches[id]?.waiter.take() }?.resume(returning: delivery)
         return false
     }
 

@@ -19,7 +19,7 @@ struct WatchPoll: Sendable {
     struct Response {
         var changes: [ChosenChange] = []
         /// The new positions, by partition index. Partitions on which the polled node cannot report are omitted.
-        var reached: [Int: Version] = [:]
+        var newPositions: [Int: Version] = [:]
         /// The partitions in which changes before the new position may be missing.
         var gaps: [Int] = []
         /// The partitions that probably have another leader.
@@ -33,7 +33,7 @@ struct WatchPoll: Sendable {
     let waitMilliseconds: UInt32
 
     var request: PeerRequest {
-        .watch(partitions, prefix: scope.prefix, values: scope.values, waitMilliseconds: waitMilliseconds)
+        .watch(partitions, prefix: scope.prefix, values: scope.includesValues, waitMilliseconds: waitMilliseconds)
     }
 
     /// Interprets the leader's reply.
@@ -44,11 +44,11 @@ struct WatchPoll: Sendable {
         }
         var response = Response(changes: changes, misrouted: unavailable)
         let versions = Dictionary(reached.lazy.map { ($0.partition, $0.version) }) { $1 }
-        let skipped = Set(lost)
+        let partitionsWithGaps = Set(lost)
         for requested in partitions {
             guard case let version?? = versions[requested.partition] else { continue }
-            response.reached[requested.index] = version
-            if requested.version == nil || skipped.contains(requested.partition) {
+            response.newPositions[requested.index] = version
+            if requested.version == nil || partitionsWithGaps.contains(requested.partition) {
                 response.gaps.append(requested.index)
             }
         }
@@ -56,9 +56,10 @@ struct WatchPoll: Sendable {
     }
 
     /// The partitions that the polled node leads according to `response`, and for which it returned a position.
-    func confirmed(by response: Response) -> [Int] {
+    func confirmedPartitions(in response: Response) -> [Int] {
         let misrouted = Set(response.misrouted)
-        return partitions.filter { response.reached[$0.index] != nil && !misrouted.contains($0.partition) }.map(\.index)
+        return partitions.filter { response.newPositions[$0.index] != nil && !misrouted.contains($0.partition) }.map(
+            \.index)
     }
 }
 

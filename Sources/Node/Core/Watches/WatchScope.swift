@@ -5,14 +5,14 @@ import KVProtocols
 struct WatchScope: Hashable, Sendable {
     let prefix: [UInt8]
     /// Whether only the key that equals `prefix` matches.
-    var isKey: Bool = false
-    let values: Bool
+    var isExactKey: Bool = false
+    let includesValues: Bool
 
-    func matches(_ key: Key) -> Bool { isKey ? key.bytes == prefix : key.hasPrefix(prefix) }
+    func matches(_ key: Key) -> Bool { isExactKey ? key.bytes == prefix : key.hasPrefix(prefix) }
 
     /// The indexes of the partitions that can hold the keys, in a cluster with `count` partitions.
     func partitions(of count: Int) -> Range<Int> {
-        guard isKey else { return 0..<count }
+        guard isExactKey else { return 0..<count }
         let only = Int(Key(unchecked: prefix).partition(of: count).rawValue)
         return only..<only + 1
     }
@@ -20,7 +20,7 @@ struct WatchScope: Hashable, Sendable {
 
 extension WatchScope {
     /// The number of feeds that must share a prefix before further watchers get a single feed for that whole prefix.
-    private static let familySize: Int = 16
+    private static let minimumFeedsPerSharedPrefix: Int = 16
 
     /// Returns the scope of the feed that a new watcher of this scope should use, when no feed has exactly this scope.
     ///
@@ -28,19 +28,21 @@ extension WatchScope {
     /// shorter prefix that several watchers share, so that a node has about `2 * exactFeeds` feeds at most. A wider
     /// feed also receives changes that no watcher needs, so the prefix is kept as long as the prefixes of the existing
     /// feeds allow.
-    func feed(among feeds: some Collection<WatchScope>, exactFeeds: Int) -> WatchScope {
+    func feedScope(among feeds: some Collection<WatchScope>, exactFeeds: Int) -> WatchScope {
         guard feeds.count >= exactFeeds else { return self }
-        var common: [Int] = []
-        var covered: Int = 0
-        for feed in feeds where feed.values == values {
+        var commonPrefixLengths: [Int] = []
+        var prefixLength: Int = 0
+        for feed in feeds where feed.includesValues == includesValues {
             let length: Int = zip(feed.prefix, prefix).lazy.prefix { $0 == $1 }.count { _ in true }
-            common.append(length)
-            if !feed.isKey, length == feed.prefix.count { covered = max(covered, length) }
+            commonPrefixLengths.append(length)
+            if !feed.isExactKey, length == feed.prefix.count { prefixLength = max(prefixLength, length) }
         }
         if feeds.count < 2 * exactFeeds {
-            covered = max(covered, common.sorted(by: >).dropFirst(Self.familySize - 1).first ?? 0)
-            if covered == 0 { return self }
+            prefixLength = max(
+                prefixLength,
+                commonPrefixLengths.sorted(by: >).dropFirst(Self.minimumFeedsPerSharedPrefix - 1).first ?? 0)
+            if prefixLength == 0 { return self }
         }
-        return WatchScope(prefix: Array(prefix.prefix(covered)), values: values)
+        return WatchScope(prefix: Array(prefix.prefix(prefixLength)), includesValues: includesValues)
     }
 }

@@ -34,7 +34,7 @@ final class Watcher {
     private static let resetDelayMilliseconds: UInt64 = 1_000
     /// How long a watcher may stay ahead before it detaches. A feed reaches any valid position within this time. The
     /// position may be invalid, however, because leaders before 0.5.0 echo a position that they have not checked yet.
-    private static let aheadMilliseconds: UInt64 = 5_000
+    private static let aheadTimeoutMilliseconds: UInt64 = 5_000
 
     let id: Int
     let scope: WatchScope
@@ -44,51 +44,54 @@ final class Watcher {
     /// Whether the watcher's client has finished with the previous delivery, and is waiting for the next.
     var isWaiting: Bool = false
     /// Whether a heartbeat is due, so that the watcher needs a delivery even without changes.
-    var isDue: Bool = false
+    var isHeartbeatDue: Bool = false
     private(set) var queuedBytes: Int = 0
-    private(set) var hadChanges: Bool = false
+    private(set) var lastDeliveryHadChanges: Bool = false
     private var queue: [ChangeBatch] = []
-    private var detached: [Int: Version?] = [:]
-    private var ahead: [Int: (version: Version, since: UInt64)] = [:]
+    /// The watcher's position in each partition in which it is detached; a `nil` value if it has no position yet.
+    private var detachedPositions: [Int: Version?] = [:]
+    /// The watcher's position in each partition in which it is ahead, and the time at which it overtook the feed.
+    private var aheadPositions: [Int: (version: Version, since: UInt64)] = [:]
     /// The pending reset, if any: when the gap was detected, and the position before the missing changes. No client may
     /// resume beyond that position.
     private var gap: (since: UInt64, cursor: WatchCursor)?
     /// The partitions with missing changes. Later changes in these partitions would show a state that never existed, so
     /// they are dropped; the listing after the reset covers them.
     private var gapPartitions: Set<Int> = []
+    /// Whether the previous delivery reported that the watcher was not up to date.
     private var wasBehind: Bool = true
-    private var delivered: WatchCursor
+    private var deliveredCursor: WatchCursor
 
     init(id: Int, scope: WatchScope, feed: WatchFeed, from start: WatchCursor, now: UInt64) {
         self.id = id
         self.scope = scope
         self.feed = feed
         joinedAt = now
-        delivered = start
+        deliveredCursor = start
         partitions = scope.partitions(of: start.versions.count)
         // Only a poll sent after the watcher joined proves that the watcher is up to date. A watcher therefore starts
         // detached even if it has the feed's position, unless the feed was created for it and so has the same ID.
         for index in partitions where feed.id != id || start.versions[index] != feed.cursor.versions[index] {
-            detached[index] = .some(start.versions[index])
+            detachedPositions[index] = .some(start.versions[index])
         }
     }
 
-    private var isAttached: Bool { detached.isEmpty && ahead.isEmpty }
-    private var isBehind: Bool { gap != nil || !detached.isEmpty || !feed.isCurrent(in: partitions) }
+    private var isAttached: Bool { detachedPositions.isEmpty && aheadPositions.isEmpty }
+    private var isBehind: Bool { gap != nil || !detachedPositions.isEmpty || !feed.isCurrent(in: partitions) }
 
     /// Whether this watcher must be processed again when its feed becomes current.
-    var awaitsFeed: Bool { wasBehind || gap != nil || !detached.isEmpty }
+    var awaitsFeed: Bool { wasBehind || gap != nil || !detachedPositions.isEmpty }
 
     private func position(in index: Int) -> Version? {
-        if let own = detached[index] { return own }
-        guard let own = ahead[index]?.version else { return feed.cursor.versions[index] }
-        return max(own, feed.cursor.versions[index] ?? own)
+        if let detachedPosition = detachedPositions[index] { return detachedPosition }
+        guard let aheadPosition = aheadPositions[index]?.version else { return feed.cursor.versions[index] }
+        return max(aheadPosition, feed.cursor.versions[index] ?? aheadPosition)
     }
 
     private var cursor: WatchCursor {
         var cursor: WatchCursor = feed.cursor
-        for index in detached.keys { cursor.versions[index] = position(in: index) }
-        for index in ahead.keys { cursor.versions[index] = position(in: index) }
+        for index in detachedPositions.keys { cursor.versions[index] = position(in: index) }
+        for index in aheadPositions.keys { cursor.versions[index] = position(in: index) }
         return cursor
     }
 
@@ -97,28 +100,29 @@ final class Watcher {
     }
 
     private func enqueue(_ batch: ChangeBatch?) {
-        let whole: ChangeBatch? =
+        let deliverable: ChangeBatch? =
             gapPartitions.isEmpty ? batch : batch?.filter { !gapPartitions.contains(partition(of: $0)) }
-        guard let batch = whole else { return }
+        guard let batch = deliverable else { return }
         queue.append(batch)
         queuedBytes += batch.bytes
     }
 
     // MARK: Handling the feed's responses (call these before the feed advances its cursor)
 
-    func note(gaps: [Int], now: UInt64) {
-        for index in gaps where partitions.contains(index) && detached[index] == nil {
+    func record(gaps: [Int], now: UInt64) {
+        for index in gaps where partitions.contains(index) && detachedPositions[index] == nil {
             if gap == nil { gap = (now, cursor) }
             gapPartitions.insert(index)
-            ahead[index] = nil
+            aheadPositions[index] = nil
         }
     }
 
-    func take(_ batch: ChangeBatch) {
+    func receive(_ batch: ChangeBatch) {
         guard !isAttached else { return enqueue(batch) }
         let unseen: ChangeBatch? = batch.filter { change in
             let index: Int = partition(of: change)
-            return detached[index] == nil && ahead[index].map { change.record.version > $0.version } ?? true
+            return detachedPositions[index] == nil
+                && aheadPositions[index].map { change.record.version > $0.version } ?? true
         }
         enqueue(unseen)
     }
@@ -126,69 +130,75 @@ final class Watcher {
     /// Skips a batch by detaching. The leader keeps the batch's changes, and the watcher fetches them when its queue
     /// has space.
     func skip(_ batch: ChangeBatch) {
-        guard detached.count < partitions.count else { return }
+        guard detachedPositions.count < partitions.count else { return }
         for change in batch.changes { detach(partition(of: change)) }
     }
 
     private func detach(_ index: Int) {
-        detached[index] = .some(position(in: index))
-        ahead[index] = nil
+        detachedPositions[index] = .some(position(in: index))
+        aheadPositions[index] = nil
     }
 
     // MARK: Catching up
 
     /// Attaches the watcher in the partitions where the feed has caught up with it, and detaches it in those where it
     /// has been ahead for too long.
-    func settle(now: UInt64) {
+    func reattachToFeed(now: UInt64) {
         guard !isAttached else { return }
-        for (index, own) in ahead {
+        for (index, aheadEntry) in aheadPositions {
             if position(in: index) == feed.cursor.versions[index] {
-                ahead[index] = nil
-            } else if now >= own.since + Self.aheadMilliseconds {
+                aheadPositions[index] = nil
+            } else if now >= aheadEntry.since + Self.aheadTimeoutMilliseconds {
                 detach(index)
             }
         }
         // Frees the storage, which a dictionary keeps when its entries are removed.
-        if ahead.isEmpty { ahead = [:] }
+        if aheadPositions.isEmpty { aheadPositions = [:] }
     }
 
     /// The leaders of the partitions in which the watcher is detached, as far as its feed has found them.
-    var leadersToPoll: [NodeID] { detached.isEmpty ? [] : Set(detached.keys.compactMap { feed.leaders[$0] }).sorted() }
+    var leadersToPoll: [NodeID] {
+        detachedPositions.isEmpty ? [] : Set(detachedPositions.keys.compactMap { feed.leaders[$0] }).sorted()
+    }
 
     func catchUpPoll(to node: NodeID) -> WatchPoll? {
-        let led: [Int] = detached.keys.filter { feed.leaders[$0] == node }.sorted()
-        guard !led.isEmpty else { return nil }
+        let ledPartitions: [Int] = detachedPositions.keys.filter { feed.leaders[$0] == node }.sorted()
+        guard !ledPartitions.isEmpty else { return nil }
         return WatchPoll(
             purpose: .catchUp(watcher: id), node: node, scope: scope,
-            partitions: led.map { WatchedPartition($0, after: position(in: $0)) }, waitMilliseconds: 0)
+            partitions: ledPartitions.map { WatchedPartition($0, after: position(in: $0)) }, waitMilliseconds: 0)
     }
 
     /// Applies the response to a catch-up poll. Returns whether the watcher made any progress.
-    func catchUp(by response: WatchPoll.Response, to poll: WatchPoll, memory: ChangeBatch.Memory, now: UInt64) -> Bool {
+    func catchUp(by response: WatchPoll.Response, to poll: WatchPoll, memory: ChangeBatch.MemoryUsage, now: UInt64)
+        -> Bool
+    {
         // After a leader change, another poll may have fetched the same changes.
-        guard poll.partitions.allSatisfy({ detached[$0.index] == .some($0.version) }) else { return false }
+        guard poll.partitions.allSatisfy({ detachedPositions[$0.index] == .some($0.version) }) else { return false }
         if gap == nil, !response.gaps.isEmpty { gap = (now, cursor) }
         gapPartitions.formUnion(response.gaps)
         enqueue(ChangeBatch(response.changes, in: memory).filter { scope.matches($0.key) })
         var madeProgress: Bool = !response.changes.isEmpty
-        for (index, version) in response.reached { detached[index] = version }
+        for (index, version) in response.newPositions { detachedPositions[index] = version }
         if PendingWatchPoll.mayBeFull(response.changes) { return true }
-        for index in poll.confirmed(by: response) {
-            guard let own = response.reached[index], let shared = feed.cursor.versions[index], own >= shared else {
+        for index in poll.confirmedPartitions(in: response) {
+            guard let ownPosition = response.newPositions[index], let feedPosition = feed.cursor.versions[index],
+                ownPosition >= feedPosition
+            else {
                 continue
             }
-            detached[index] = nil
-            if own > shared { ahead[index] = (own, now) }
+            detachedPositions[index] = nil
+            if ownPosition > feedPosition { aheadPositions[index] = (ownPosition, now) }
             madeProgress = true
         }
-        if detached.isEmpty { detached = [:] }
+        if detachedPositions.isEmpty { detachedPositions = [:] }
         return madeProgress
     }
 
     // MARK: Delivering
 
     func needsDelivery(now: UInt64) -> Bool {
-        !queue.isEmpty || isDue || wasBehind && !isBehind || isResetDue(now: now)
+        !queue.isEmpty || isHeartbeatDue || wasBehind && !isBehind || isResetDue(now: now)
     }
 
     private func isResetDue(now: UInt64) -> Bool {
@@ -204,13 +214,13 @@ final class Watcher {
         }
         var finalReport = WatchReport(isReset: isReset, cursor: gap?.cursor ?? cursor)
         finalReport.isBehind = isBehind
-        if isAttached, gap == nil { finalReport.ids = feed.ids }
+        if isAttached, gap == nil { finalReport.sharedEventIDs = feed.sharedEventIDs }
         wasBehind = finalReport.isBehind
-        hadChanges = !queue.isEmpty
-        isDue = false
+        lastDeliveryHadChanges = !queue.isEmpty
+        isHeartbeatDue = false
         isWaiting = false
         return Delivery(
             batches: exchange(&queue, with: []), bytes: exchange(&queuedBytes, with: 0),
-            start: exchange(&delivered, with: finalReport.cursor), finalReport: finalReport)
+            start: exchange(&deliveredCursor, with: finalReport.cursor), finalReport: finalReport)
     }
 }

@@ -4,10 +4,10 @@ import KVProtocols
 struct BackupScans: Sendable {
     /// The maximum number of scans. It includes finished scans, because their last request may be repeated.
     private static let maximumCount = 32
-    private static let idleMilliseconds: UInt64 = 60_000
+    private static let idleTimeoutMilliseconds: UInt64 = 60_000
 
     private var scans: [BackupScan] = []
-    private var serial: UInt64 = 0
+    private var lastSerialNumber: UInt64 = 0
 
     var isEmpty: Bool { scans.isEmpty }
     var activeCount: Int { scans.count { $0.isActive } }
@@ -16,17 +16,19 @@ struct BackupScans: Sendable {
 
     /// Starts a scan. Returns `false` if `maximumCount` scans are active.
     mutating func begin(
-        _ request: BackupRequest, ballot: Ballot, cut: BackupCut, after position: Key?, rank: BackupRank, bytes: Int
+        _ request: BackupRequest, ballot: Ballot, cut: BackupCut, after position: Key?, rank: BackupRank,
+        maximumUnsentBytes: Int
     ) -> Bool {
         if scans.count >= Self.maximumCount {
-            guard let finished = lowestFinished else { return false }
+            guard let finished = lowestRankedFinishedIndex else { return false }
             scans.remove(at: finished)
         }
-        serial += 1
+        lastSerialNumber += 1
         scans.append(
             BackupScan(
-                request, name: Version(ballot: ballot, sequence: serial), cut: cut, after: position, rank: rank,
-                maximumUnsentBytes: bytes))
+                request, scanID: Version(ballot: ballot, sequence: lastSerialNumber), cut: cut, after: position,
+                rank: rank,
+                maximumUnsentBytes: maximumUnsentBytes))
         return true
     }
 
@@ -36,33 +38,37 @@ struct BackupScans: Sendable {
         if let index = scans.firstIndex(where: { $0.isActive && $0.rank == rank }) { scans.remove(at: index) }
     }
 
-    private var lowestFinished: Int? {
+    private var lowestRankedFinishedIndex: Int? {
         scans.indices.filter { !scans[$0].isActive }.min { scans[$0].rank < scans[$1].rank }
     }
 
     mutating func step(
-        _ request: BackupRequest, keys: Int, held: Version?, now: UInt64, integrity: inout Integrity,
+        _ request: BackupRequest, keys: Int, oldestUncommitted: Version?, now: UInt64, integrity: inout Integrity,
         store: some ReplicaStore
     ) -> (reply: BackupReply, corrupt: Key?) {
         guard let index = index(of: request) else { return (BackupReply(.lost), nil) }
-        scans[index].rank.usedAt = now
-        let reply = scans[index].step(request, keys: keys, held: held, integrity: &integrity, store: store)
-        return (reply, scans[index].corrupt.take())
+        scans[index].rank.lastUsedAt = now
+        let reply = scans[index].step(
+            request, keys: keys, oldestUncommitted: oldestUncommitted, integrity: &integrity, store: store)
+        return (reply, scans[index].corruptKey.take())
     }
 
-    mutating func preserve(_ key: Key, _ held: Found<Version>, before version: Version, store: some ReplicaStore) {
-        for index in scans.indices { scans[index].preserve(key, held, before: version, store: store) }
+    mutating func preserveOldRecord(
+        _ key: Key, _ storedVersion: Found<Version>, before version: Version, store: some ReplicaStore
+    ) {
+        for index in scans.indices { scans[index].preserveOldRecord(key, storedVersion, before: version, store: store) }
     }
 
     mutating func dropIdle(now: UInt64) {
-        if !scans.isEmpty { scans.removeAll { now >= $0.rank.usedAt + Self.idleMilliseconds } }
+        if !scans.isEmpty { scans.removeAll { now >= $0.rank.lastUsedAt + Self.idleTimeoutMilliseconds } }
     }
 
     /// Finds the request's scan. The prefix must match too, because the client's permissions were checked against the
     /// request's prefix.
     private func index(of request: BackupRequest) -> Int? {
         scans.firstIndex { scan in
-            scan.id == request.id && scan.prefix == request.prefix && scan.name == (request.cursor?.scan ?? scan.name)
+            scan.requestID == request.id && scan.prefix == request.prefix
+                && scan.scanID == (request.cursor?.scan ?? scan.scanID)
         }
     }
 }

@@ -6,7 +6,7 @@ extension PartitionMachine {
     public var activeBackups: Int { replica.backups.activeCount }
 
     /// The most bytes that a scan queues for its client before it fails with `.overflowed`.
-    package static let backupScanBytes = 64 << 20
+    package static let maximumBackupQueueBytes = 64 << 20
 
     /// The ranks of the active scans.
     package var backupRanks: [BackupRank] { replica.backups.activeRanks }
@@ -22,7 +22,7 @@ extension PartitionMachine {
     public mutating func backUp(
         _ request: BackupRequest, mayBegin: Bool, now: UInt64, wall: UInt64, store: some ReplicaStore
     ) -> (reply: BackupReply, corrupt: Key?) {
-        backUp(request, newScanBytes: mayBegin ? Self.backupScanBytes : nil, now: now, wall: wall, store: store)
+        backUp(request, newScanBytes: mayBegin ? Self.maximumBackupQueueBytes : nil, now: now, wall: wall, store: store)
     }
 
     /// Starts or continues a scan, with an explicit memory limit.
@@ -38,18 +38,20 @@ extension PartitionMachine {
         if request.cursor == nil, !replica.backups.contains(request) {
             let start =
                 request.prefix.isEmpty ? nil : replica.integrity.start(ofRangeWith: Key(unchecked: request.prefix))
-            let cut = BackupCut(leadership, wall: wall)
+            let cut = BackupCut(leadership, wallMilliseconds: wall)
             guard let newScanBytes,
                 replica.backups.begin(
-                    request, ballot: leadership.ballot, cut: cut, after: start, rank: rank, bytes: newScanBytes)
+                    request, ballot: leadership.ballot, cut: cut, after: start, rank: rank,
+                    maximumUnsentBytes: newScanBytes)
             else {
                 return (BackupReply(.busy), nil)
             }
         }
         let uncommitted = leadership.transactions.open.first { !$0.isChosen }
-        let held = uncommitted.map { Version(ballot: leadership.ballot, sequence: $0.writes.lowerBound) }
+        let oldestUncommitted = uncommitted.map { Version(ballot: leadership.ballot, sequence: $0.writes.lowerBound) }
         return replica.backups.step(
-            request, keys: 4 * replica.settings.rangeKeys, held: held, now: now, integrity: &replica.integrity,
+            request, keys: 4 * replica.settings.rangeKeys, oldestUncommitted: oldestUncommitted, now: now,
+            integrity: &replica.integrity,
             store: store)
     }
 
@@ -62,6 +64,6 @@ extension PartitionMachine {
             !replica.diskIsFull, replica.quorumRejection(isWrite: true) == nil
         else { return }
         highestSeenCounter = max(highestSeenCounter, counter - 1)
-        close(.ballot, in: &turn)
+        scheduleStepDown(.reelection, in: &turn)
     }
 }

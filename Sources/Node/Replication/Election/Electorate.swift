@@ -6,7 +6,7 @@ struct Electorate: Hashable, Sendable {
 
     let nodes: [NodeID]
     private let members: Set
-    private let previous: Set
+    private let previousMembers: Set
     /// The quorum sizes of the current members. The previous members have separate sizes, because changing the sizes is
     /// a membership change too.
     private let quorum: Quorum
@@ -24,10 +24,10 @@ struct Electorate: Hashable, Sendable {
             return result
         }
         members = bits(membership.members, nodes)
-        previous = bits(membership.previous ?? [], nodes)
+        previousMembers = bits(membership.previous ?? [], nodes)
     }
 
-    var everyone: Set { members | previous }
+    var allNodes: Set { members | previousMembers }
 
     func index(of node: NodeID) -> Int? { nodes.firstIndex(of: node) }
 
@@ -37,38 +37,43 @@ struct Electorate: Hashable, Sendable {
     func bit(of node: NodeID) -> Set { index(of: node).map { Self.bit(at: $0) } ?? 0 }
 
     func isWriteQuorum(_ set: Set) -> Bool {
-        reaches(set, members, quorum.write) && (previous == 0 || reaches(set, previous, previousQuorum.write))
+        containsEnough(set, members, quorum.write)
+            && (previousMembers == 0 || containsEnough(set, previousMembers, previousQuorum.write))
     }
 
     func isReadQuorum(_ set: Set) -> Bool {
-        reaches(set, members, quorum.read) && (previous == 0 || reaches(set, previous, previousQuorum.read))
+        containsEnough(set, members, quorum.read)
+            && (previousMembers == 0 || containsEnough(set, previousMembers, previousQuorum.read))
     }
 
     /// Whether the set intersects every write quorum. That is enough to find every chosen record, regardless of R.
     func intersectsEveryWriteQuorum(_ set: Set) -> Bool {
-        reaches(set, members) { [quorum] in $0 - quorum.write(of: $0) + 1 }
-            && (previous == 0 || reaches(set, previous) { [previousQuorum] in $0 - previousQuorum.write(of: $0) + 1 })
+        containsEnough(set, members) { [quorum] in $0 - quorum.write(of: $0) + 1 }
+            && (previousMembers == 0
+                || containsEnough(set, previousMembers) { [previousQuorum] in $0 - previousQuorum.write(of: $0) + 1 })
     }
 
     /// Whether the set has more than half of each member set. This check only avoids needless elections; safety does
     /// not depend on it.
     func isMajority(_ set: Set) -> Bool {
-        reaches(set, members) { $0 / 2 + 1 } && (previous == 0 || reaches(set, previous) { $0 / 2 + 1 })
+        containsEnough(set, members) { $0 / 2 + 1 }
+            && (previousMembers == 0 || containsEnough(set, previousMembers) { $0 / 2 + 1 })
     }
 
     /// Whether the set contains a write quorum of the previous members of a move. A record that these nodes store is
     /// chosen in the previous member set.
     func isWriteQuorumOfPrevious(_ set: Set) -> Bool {
-        previous != 0 && reaches(set, previous, previousQuorum.write)
+        previousMembers != 0 && containsEnough(set, previousMembers, previousQuorum.write)
     }
 
-    var writeQuorum: Int { quorum.write(of: members.nonzeroBitCount) }
-    var readQuorum: Int { quorum.read(of: members.nonzeroBitCount) }
+    var writeQuorumSize: Int { quorum.write(of: members.nonzeroBitCount) }
+    var readQuorumSize: Int { quorum.read(of: members.nonzeroBitCount) }
 
     /// How many of the current members are in the set.
-    func count(_ set: Set) -> Int { (set & members).nonzeroBitCount }
+    func memberCount(_ set: Set) -> Int { (set & members).nonzeroBitCount }
 
-    private func reaches(_ have: Set, _ set: Set, _ size: (Int) -> Int) -> Bool {
-        (have & set).nonzeroBitCount >= size(set.nonzeroBitCount)
+    /// Whether enough of the nodes in `set` are in `nodes`. `size` returns the required number for the size of `set`.
+    private func containsEnough(_ nodes: Set, _ set: Set, _ size: (Int) -> Int) -> Bool {
+        (nodes & set).nonzeroBitCount >= size(set.nonzeroBitCount)
     }
 }

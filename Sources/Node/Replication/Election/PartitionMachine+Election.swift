@@ -6,15 +6,16 @@ struct Candidacy: Sendable {
 
     var phase: Phase
     var ballot: Ballot
+    /// Whether the previous leader has agreed to this election, so that members vote despite recent contact with it.
     var isForced: Bool
     /// The members that granted a pre-vote.
-    var supporters: Electorate.Set = 0
+    var preVotes: Electorate.Set = 0
     /// The members that have promised.
     var promises: Electorate.Set = 0
     /// The digest of each member in `promises` at the time of its promise, by member index.
     var digests: [Int: PartitionDigest] = [:]
     /// The transaction records that came with the promises, by member index.
-    var registers: [Int: Found<Register>] = [:]
+    var transactionRecords: [Int: Found<Register>] = [:]
     var sentAt: UInt64
     var timesOutAt: UInt64
 }
@@ -23,16 +24,16 @@ struct Candidacy: Sendable {
 /// Once R members of each set have granted them, it durably raises its ballot and requests promises.
 extension PartitionMachine {
     /// Schedules the next request for pre-votes.
-    /// - Parameter first: whether this is the first attempt, for example after a leader has failed. The members then
-    ///   try in order of preference, a short time apart, so that competing candidates are rare. Later attempts follow
-    ///   after a random fraction of the election timeout.
-    mutating func scheduleElection(now: UInt64, first: Bool) {
-        if first {
-            let reachable = replica.electorate.nodes.filter { !replica.lost.contains($0) }
-            let rank = UInt64(reachable.firstIndex(of: replica.me) ?? reachable.count)
-            electionAt = now + rank * 40 + random.below(10)
+    /// - Parameter isFirstAttempt: whether this is the first attempt, for example after a leader has failed. The
+    ///   members then try in order of preference, a short time apart, so that competing candidates are rare. Later
+    ///   attempts follow after a random fraction of the election timeout.
+    mutating func scheduleElection(now: UInt64, isFirstAttempt: Bool) {
+        if isFirstAttempt {
+            let reachable = replica.electorate.nodes.filter { !replica.disconnectedPeers.contains($0) }
+            let rank = UInt64(reachable.firstIndex(of: replica.localNode) ?? reachable.count)
+            nextElectionAt = now + rank * 40 + random.below(10)
         } else {
-            electionAt = now + 50 + random.below(replica.settings.electionTimeout / 2)
+            nextElectionAt = now + 50 + random.below(replica.settings.electionTimeout / 2)
         }
     }
 
@@ -41,14 +42,14 @@ extension PartitionMachine {
         if let candidacy {
             if turn.now >= candidacy.timesOutAt {
                 self.candidacy = nil
-                if candidacy.phase == .preparing { expiredCandidacies += 1 }
-                scheduleElection(now: turn.now, first: false)
+                if candidacy.phase == .preparing { timedOutCandidacyCount += 1 }
+                scheduleElection(now: turn.now, isFirstAttempt: false)
             } else if turn.now >= candidacy.sentAt + replica.settings.retransmit / 2 {
                 self.candidacy?.sentAt = turn.now
                 resendElectionRequests(candidacy, in: &turn)
                 prepareIfSupported(in: &turn)
             }
-        } else if turn.now >= electionAt + (replica.defersElection ? 2 * replica.settings.electionTimeout : 0) {
+        } else if turn.now >= nextElectionAt + (replica.defersElection ? 2 * replica.settings.electionTimeout : 0) {
             requestPreVotes(isForced: false, in: &turn)
         } else {
             requestLeadershipIfPreferred(in: &turn)
@@ -57,7 +58,7 @@ extension PartitionMachine {
 
     /// The header of a candidate's messages. It contains the ballot that the candidate proposes, which may be higher
     /// than its promise.
-    private var header: Header {
+    private var candidateHeader: Header {
         Header(
             epoch: replica.state.membership.epoch, ballot: candidacy?.ballot ?? replica.state.promised,
             purgeEpoch: replica.state.purgeEpoch)
@@ -69,32 +70,32 @@ extension PartitionMachine {
             turn.output.statusChanged = true
         }
         candidacy = Candidacy(
-            phase: .preVoting, ballot: nextBallot, isForced: isForced, supporters: replica.ownBit, sentAt: turn.now,
+            phase: .preVoting, ballot: nextBallot, isForced: isForced, preVotes: replica.ownBit, sentAt: turn.now,
             timesOutAt: turn.now + replica.settings.electionTimeout)
-        replica.sendToOthers(.preVote(replica.state.membership, isForced: isForced), header: header, in: &turn)
+        replica.sendToOthers(.preVote(replica.state.membership, isForced: isForced), header: candidateHeader, in: &turn)
         prepareIfSupported(in: &turn)
     }
 
     private var nextBallot: Ballot {
-        Ballot(counter: max(highestSeenCounter, replica.state.promised.counter) + 1, node: replica.me)
+        Ballot(counter: max(highestSeenCounter, replica.state.promised.counter) + 1, node: replica.localNode)
     }
 
     /// How long a candidate waits for promises. The timeout doubles with each candidacy that timed out, so that
     /// elections also complete on slow disks and links.
-    private var promiseTimeout: UInt64 { replica.settings.electionTimeout << min(expiredCandidacies, 5) }
+    private var promiseTimeout: UInt64 { replica.settings.electionTimeout << min(timedOutCandidacyCount, 5) }
 
     private mutating func prepareIfSupported(in turn: inout Turn<some ReplicaStore>) {
         guard let candidacy, candidacy.phase == .preVoting,
-            replica.electorate.isReadQuorum(candidacy.supporters)
+            replica.electorate.isReadQuorum(candidacy.preVotes)
         else { return }
         // If the read quorum is small, other members may still be in contact with a leader, so they get a short time to
         // reject the pre-vote.
-        let waited =
+        let hasWaitedForRejections =
             turn.now + replica.settings.electionTimeout >= candidacy.timesOutAt + replica.settings.retransmit
         let reachable = replica.reachable
         guard
-            waited || replica.electorate.isMajority(candidacy.supporters)
-                || candidacy.supporters & reachable == reachable
+            hasWaitedForRejections || replica.electorate.isMajority(candidacy.preVotes)
+                || candidacy.preVotes & reachable == reachable
         else { return }
         prepare(isForced: candidacy.isForced, in: &turn)
     }
@@ -111,9 +112,10 @@ extension PartitionMachine {
         candidacy = Candidacy(
             phase: .preparing, ballot: ballot, isForced: isForced, sentAt: turn.now,
             timesOutAt: turn.now + promiseTimeout)
-        for node in replica.electorate.nodes where !replica.lost.contains(node) || node == replica.me {
+        for node in replica.electorate.nodes
+        where !replica.disconnectedPeers.contains(node) || node == replica.localNode {
             let message: Message =
-                node == replica.me
+                node == replica.localNode
                 ? .promised(turn.store.digest, turn.store.register)
                 : .prepare(replica.state.membership, isForced: isForced)
             turn.sendWhenDurable(message, to: node, replica.header)
@@ -125,7 +127,7 @@ extension PartitionMachine {
         switch candidacy.phase {
         case .preVoting:
             replica.sendToOthers(
-                .preVote(membership, isForced: candidacy.isForced), among: ~candidacy.supporters, header: header,
+                .preVote(membership, isForced: candidacy.isForced), among: ~candidacy.preVotes, header: candidateHeader,
                 in: &turn)
         case .preparing:
             // The candidate's own promise must be durable before any other node sees the ballot. Its own `promised`
@@ -138,7 +140,7 @@ extension PartitionMachine {
 
     // MARK: - Responses
 
-    mutating func preVoteGranted(by from: NodeID, _ header: Header, in turn: inout Turn<some ReplicaStore>) {
+    mutating func handlePreVoteGrant(by from: NodeID, _ header: Header, in turn: inout Turn<some ReplicaStore>) {
         guard let current = candidacy, current.ballot == header.ballot else { return }
         guard current.phase == .preVoting else {
             // A grant in this phase means that the member's promise is large and still in transit. Keep waiting,
@@ -147,17 +149,17 @@ extension PartitionMachine {
             candidacy?.timesOutAt = max(current.timesOutAt, deadline)
             return
         }
-        candidacy?.supporters |= replica.electorate.bit(of: from)
+        candidacy?.preVotes |= replica.electorate.bit(of: from)
         prepareIfSupported(in: &turn)
     }
 
-    mutating func promised(
+    mutating func handlePromise(
         _ digest: PartitionDigest, _ register: Found<Register>, by index: Int, _ header: Header,
         in turn: inout Turn<some ReplicaStore>
     ) {
         if leadership?.ballot == header.ballot {
-            leadership?.shown(register, by: index, of: &replica, in: &turn)
-            leadership?.promised(digest, by: index, of: &replica, in: &turn)
+            leadership?.handleTransactionRecord(register, by: index, of: &replica, in: &turn)
+            leadership?.handleLatePromise(digest, by: index, of: &replica, in: &turn)
             return
         }
         guard candidacy?.phase == .preparing, candidacy?.ballot == header.ballot,
@@ -165,41 +167,41 @@ extension PartitionMachine {
         else { return }
         candidacy?.promises |= Electorate.bit(at: index)
         candidacy?.digests[index] = digest
-        candidacy?.registers[index] = register
+        candidacy?.transactionRecords[index] = register
         // The candidate's own promise is required. Otherwise its own digest would be missing from the comparison of
         // digests.
         guard let candidacy, replica.electorate.isReadQuorum(candidacy.promises),
             candidacy.promises & replica.ownBit != 0
         else { return }
-        lead(candidacy, in: &turn)
+        becomeLeader(candidacy, in: &turn)
     }
 
-    private mutating func lead(_ candidacy: Candidacy, in turn: inout Turn<some ReplicaStore>) {
-        (self.candidacy, expiredCandidacies) = (nil, 0)
+    private mutating func becomeLeader(_ candidacy: Candidacy, in turn: inout Turn<some ReplicaStore>) {
+        (self.candidacy, timedOutCandidacyCount) = (nil, 0)
         leadership = Leadership(candidacy, of: replica, in: turn)
-        leadership?.expectLog(of: &replica)
-        leader = replica.me
+        leadership?.beginProvisionalLog(of: &replica)
+        leader = replica.localNode
         // A move that only removes members copies nothing, so only an integrity check can prove that an intact replica
         // remains.
         if replica.state.membership.isShrinking { replica.integrity.beginIntegrityCheck(isUrgent: true) }
         turn.output.statusChanged = true
-        for (index, register) in candidacy.registers.sorted(by: { $0.key < $1.key }) {
-            leadership?.shown(register, by: index, of: &replica, in: &turn)
+        for (index, register) in candidacy.transactionRecords.sorted(by: { $0.key < $1.key }) {
+            leadership?.handleTransactionRecord(register, by: index, of: &replica, in: &turn)
         }
-        leadership?.confirmation.request()
-        leadership?.sendConfirmIfWanted(of: &replica, in: &turn)
+        leadership?.confirmation.requestRound()
+        leadership?.sendConfirmIfRequested(of: &replica, in: &turn)
         leadership?.startSyncIfPossible(of: &replica, in: &turn)
     }
 
     /// Handles a member's rejection of a message that this node sent as a candidate or leader.
-    mutating func rejected(
+    mutating func handleRejection(
         _ rejection: Rejection, by from: NodeID, _ header: Header, in turn: inout Turn<some ReplicaStore>
     ) {
         highestSeenCounter = max(highestSeenCounter, rejection.promised.counter)
         guard header.epoch == replica.state.membership.epoch else { return }
         switch rejection.reason {
         case .membership:
-            turn.send(.install(replica.state.membership), to: from, self.header)
+            turn.send(.install(replica.state.membership), to: from, self.candidateHeader)
         case .purgeEpoch:
             if rejection.purgeEpoch > replica.state.purgeEpoch {
                 replica.state.purgeEpoch = rejection.purgeEpoch
@@ -212,21 +214,21 @@ extension PartitionMachine {
             guard rejection.promised > header.ballot || candidacy?.phase == .preVoting else { break }
             if let candidacy, candidacy.ballot == header.ballot {
                 self.candidacy = nil
-                scheduleElection(now: turn.now, first: false)
+                scheduleElection(now: turn.now, isFirstAttempt: false)
             } else if leadership?.ballot == header.ballot {
                 // One member promised a higher ballot. This leader may still have a quorum, but that member accepts its
                 // messages again only after a re-election with an even higher ballot.
-                close(.ballot, in: &turn)
+                scheduleStepDown(.reelection, in: &turn)
             }
         case .leaderAlive:
             if candidacy?.ballot == header.ballot {
                 self.candidacy = nil
                 let timeout = replica.settings.electionTimeout
-                electionAt = turn.now + timeout / 2 + random.below(timeout)
+                nextElectionAt = turn.now + timeout / 2 + random.below(timeout)
             }
         case .storage:
             guard leadership?.ballot == header.ballot, let index = replica.electorate.index(of: from) else { break }
-            leadership?.abstained(index, of: &replica, in: &turn)
+            leadership?.handleAbstention(index, of: &replica, in: &turn)
         }
     }
 }

@@ -5,8 +5,8 @@ extension PartitionMachine {
     /// Periodically requests a leadership transfer if this node is the preferred leader and another member is a working
     /// leader.
     mutating func requestLeadershipIfPreferred(in turn: inout Turn<some ReplicaStore>) {
-        guard !replica.avoidsLeading, replica.state.membership.members.first == replica.me,
-            let leader, leader != replica.me, !replica.lost.contains(leader),
+        guard !replica.avoidsLeading, replica.state.membership.members.first == replica.localNode,
+            let leader, leader != replica.localNode, !replica.disconnectedPeers.contains(leader),
             turn.now >= leadershipRequestedAt + 2 * replica.settings.electionTimeout
         else { return }
         leadershipRequestedAt = turn.now
@@ -15,42 +15,42 @@ extension PartitionMachine {
 
     /// Handles the preferred leader's request for a leadership transfer. The leader agrees only if that member is in
     /// sync and no move is in progress.
-    mutating func leadershipRequested(_ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>) {
+    mutating func handleLeadershipRequest(_ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>) {
         let membership = replica.state.membership
         guard header.epoch == membership.epoch, !membership.isJoint, membership.members.first == from,
             !replica.stoppingNodes.contains(from), let index = replica.electorate.index(of: from),
-            let leadership, leadership.isComplete, leadership.isInSync(index), leadership.closing == nil
+            let leadership, leadership.knowsAllKeys, leadership.isInSync(index), leadership.plannedStepDown == nil
         else { return }
-        close(.handOver(from), in: &turn)
+        scheduleStepDown(.transfer(from), in: &turn)
     }
 
     /// Begins a leadership transfer to `node`, which a later tick completes. Does nothing unless this node is the
     /// leader and `node` is in sync.
     package mutating func transferLeadership(to node: NodeID, now: UInt64) {
-        guard node != replica.me, replica.state.membership.members.contains(node),
+        guard node != replica.localNode, replica.state.membership.members.contains(node),
             !replica.stoppingNodes.contains(node),
             let index = replica.electorate.index(of: node), leadership?.isInSync(index) == true
         else { return }
         let deadline = now + replica.settings.drain
-        _ = leadership?.close(.handOver(node), deadline: deadline)
+        _ = leadership?.scheduleStepDown(.transfer(node), deadline: deadline)
     }
 
     /// Whether this node is the leader and plans to step down.
-    public var isClosing: Bool { leadership?.closing != nil }
+    public var isClosing: Bool { leadership?.plannedStepDown != nil }
 
     /// Delays a planned step-down: while `isDelayed` is set, the leader does not step down before the deadline of the
     /// plan. No safety rule depends on this delay.
-    package mutating func delayClosing(_ isDelayed: Bool) { leadership?.isClosingDelayed = isDelayed }
+    package mutating func delayStepDown(_ isDelayed: Bool) { leadership?.isStepDownDelayed = isDelayed }
 
     /// Whether this node became the leader at or after `time`, and no other leader has committed anything since `end`.
     /// The result is `nil` while it depends on replicas that have not responded yet.
-    package func directlyFollows(_ end: LeadershipEnd, since time: UInt64) -> Bool? {
-        guard let leadership, leadership.since >= time else { return false }
+    package func directlyFollows(_ end: EndedLeadership, since time: UInt64) -> Bool? {
+        guard let leadership, leadership.electedAt >= time else { return false }
         return replica.logTransfer.directlyFollows(
-            end, in: replica.state.membership, replica.electorate, lost: replica.lost)
+            end, in: replica.state.membership, replica.electorate, disconnected: replica.disconnectedPeers)
     }
 
-    mutating func handedOver(_ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>) {
+    mutating func handleLeadershipOffer(_ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>) {
         // A delayed offer, sent before another member became the leader, would only cause disruption.
         guard header.epoch == replica.state.membership.epoch, header.ballot.node == from,
             header.ballot >= replica.state.promised, leadership == nil, candidacy == nil, !isQuarantined
@@ -63,14 +63,14 @@ extension Leadership {
     /// Schedules the end of this leadership. If an end is already scheduled, its deadline is kept, and only a
     /// membership change can replace its reason: a new membership takes precedence over other reasons, and a newer
     /// membership over an older one. Returns whether `reason` is now the reason for stepping down.
-    mutating func close(_ reason: Closing.Reason, deadline: UInt64) -> Bool {
-        guard let closing else {
-            self.closing = Closing(reason: reason, deadline: deadline)
+    mutating func scheduleStepDown(_ reason: PlannedStepDown.Reason, deadline: UInt64) -> Bool {
+        guard let plannedStepDown else {
+            self.plannedStepDown = PlannedStepDown(reason: reason, deadline: deadline)
             return true
         }
-        guard case .membership(let newer) = reason else { return false }
-        if case .membership(let older) = closing.reason, older.epoch >= newer.epoch { return false }
-        self.closing?.reason = reason
+        guard case .membershipChange(let newer) = reason else { return false }
+        if case .membershipChange(let older) = plannedStepDown.reason, older.epoch >= newer.epoch { return false }
+        self.plannedStepDown?.reason = reason
         return true
     }
 
@@ -82,13 +82,15 @@ extension Leadership {
     /// could be elected, and not even reads would be served.
     mutating func transferLeadershipIfUnfit(of replica: inout ReplicaState, now: UInt64) {
         let settings = replica.settings
-        let isLeaving = replica.stoppingNodes.contains(replica.me)
+        let isStopping = replica.stoppingNodes.contains(replica.localNode)
         let isCorrupt = replica.integrity.isQuarantined && now >= replica.keepsLeadershipUntil
-        guard closing == nil, isLeaving || isCorrupt || mayTransferForFullDisk(of: &replica, now: now) else { return }
+        guard plannedStepDown == nil, isStopping || isCorrupt || mayTransferForFullDisk(of: &replica, now: now) else {
+            return
+        }
         // A stopping node has the time to wait for members that are busy.
-        let timeout = isLeaving ? 2 * settings.electionTimeout : 2 * settings.heartbeatInterval
+        let timeout = isStopping ? 2 * settings.electionTimeout : 2 * settings.heartbeatInterval
         guard let poll = successorPoll, now < poll.at + timeout else {
-            successorPoll = (confirmation.request(), at: now)
+            successorPoll = (confirmation.requestRound(), at: now)
             return
         }
         let electorate = replica.electorate
@@ -99,7 +101,7 @@ extension Leadership {
         }
         others &= ~ownBit
         // A quarantined replica can still make promises and new writes durable in its journal.
-        let voters = isCorrupt && !isLeaving ? others | ownBit : others
+        let voters = isCorrupt && !isStopping ? others | ownBit : others
         guard electorate.isReadQuorum(voters), electorate.isWriteQuorum(voters) else { return }
         let successors = electorate.nodes.indices.filter { index in
             others & Electorate.bit(at: index) != 0
@@ -111,17 +113,17 @@ extension Leadership {
         let inSync: [Int] = successors.filter(isInSync)
         let successor: Int? =
             inSync.first { !replica.fullNodes.contains(electorate.nodes[$0]) }
-            ?? (isLeaving || isCorrupt ? inSync.first ?? successors.first : nil)
+            ?? (isStopping || isCorrupt ? inSync.first ?? successors.first : nil)
         guard let successor else { return }
-        if !isLeaving { replica.keepsLeadershipUntil = now + (isCorrupt ? 4 : 16) * settings.electionTimeout }
+        if !isStopping { replica.keepsLeadershipUntil = now + (isCorrupt ? 4 : 16) * settings.electionTimeout }
         // A stopping node waits until its proposals in flight are chosen, so that no client gets an unknown outcome.
-        closing = Closing(
-            reason: .handOver(electorate.nodes[successor]), deadline: now + (isLeaving ? 8 : 1) * settings.drain)
+        plannedStepDown = PlannedStepDown(
+            reason: .transfer(electorate.nodes[successor]), deadline: now + (isStopping ? 8 : 1) * settings.drain)
     }
 
     /// Whether to transfer leadership now because the disk is full. The transfer is repeated only periodically, because
     /// the other members' disks may be full too.
     private func mayTransferForFullDisk(of replica: inout ReplicaState, now: UInt64) -> Bool {
-        replica.diskIsFull && now >= replica.keepsLeadershipUntil && !replica.state.membership.isJoint && isComplete
+        replica.diskIsFull && now >= replica.keepsLeadershipUntil && !replica.state.membership.isJoint && knowsAllKeys
     }
 }

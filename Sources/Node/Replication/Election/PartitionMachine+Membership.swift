@@ -13,12 +13,14 @@ extension PartitionMachine {
         let epoch = replica.state.membership.epoch
         guard membership.epoch > epoch, membership.epoch >= fence else { return }
         if leadership != nil {
-            close(.membership(membership), in: &turn)
+            scheduleStepDown(.membershipChange(membership), in: &turn)
         } else if membership.epoch == epoch + 1, replica.isMember, let leader,
-            hasLiveLeader(besides: replica.me, now: turn.now)
+            hasLiveLeader(besides: replica.localNode, now: turn.now)
         {
-            guard announced == nil else { return }
-            announced = (membership, until: turn.now + replica.settings.drain + 2 * replica.settings.heartbeatInterval)
+            guard pendingMembership == nil else { return }
+            pendingMembership = (
+                membership, until: turn.now + replica.settings.drain + 2 * replica.settings.heartbeatInterval
+            )
             replica.send(.install(membership), to: leader, in: &turn)
         } else {
             adoptIfNewer(membership, in: &turn)
@@ -26,32 +28,35 @@ extension PartitionMachine {
     }
 
     /// Adopts the pending membership if the leader has failed, or has not switched to that membership in time.
-    mutating func adoptAnnounced(in turn: inout Turn<some ReplicaStore>) {
-        guard let announced,
-            leadership != nil || turn.now >= announced.until || !hasLiveLeader(besides: replica.me, now: turn.now)
+    mutating func adoptPendingMembership(in turn: inout Turn<some ReplicaStore>) {
+        guard let pendingMembership,
+            leadership != nil || turn.now >= pendingMembership.until
+                || !hasLiveLeader(besides: replica.localNode, now: turn.now)
         else { return }
-        self.announced = nil
+        self.pendingMembership = nil
         if leadership == nil {
-            adoptIfNewer(announced.membership, in: &turn)
+            adoptIfNewer(pendingMembership.membership, in: &turn)
         } else {
-            handleMembership(announced.membership, in: &turn)
+            handleMembership(pendingMembership.membership, in: &turn)
         }
     }
 
     mutating func adoptIfNewer(_ membership: Membership, in turn: inout Turn<some ReplicaStore>) {
         let old = replica.state.membership
         guard membership.epoch > old.epoch, membership.epoch >= fence else { return }
-        if let announced, announced.membership.epoch <= membership.epoch { self.announced = nil }
+        if let pendingMembership, pendingMembership.membership.epoch <= membership.epoch {
+            self.pendingMembership = nil
+        }
         let wasLeader = leadership != nil
         // The other members wait for the leader to introduce the membership. A leader that is no longer a member cannot
         // do so later, so it sends the membership now.
-        if wasLeader, !membership.contains(replica.me) { replica.sendToOthers(.install(membership), in: &turn) }
+        if wasLeader, !membership.contains(replica.localNode) { replica.sendToOthers(.install(membership), in: &turn) }
         stepDown(in: &turn)
-        if isStale(under: membership, knowing: old.epoch, digest: turn.store.digest) {
+        if mustWipe(under: membership, lastEpoch: old.epoch, digest: turn.store.digest) {
             replica.wipe(store: &turn.store)
         }
         replica.state.membership = membership
-        beginRecovery(wasMember: old.contains(replica.me), store: &turn.store)
+        beginRecovery(wasMember: old.contains(replica.localNode), store: &turn.store)
         turn.store.save(replica.state)
         replica.electorate = Electorate(membership, policy: replica.policy)
         turn.output.statusChanged = true
@@ -60,9 +65,9 @@ extension PartitionMachine {
         if wasLeader, replica.isMember {
             prepare(isForced: true, in: &turn)
         } else {
-            scheduleElection(now: turn.now, first: true)
+            scheduleElection(now: turn.now, isFirstAttempt: true)
             // The previous leader gets to try first, so that no waiting operations are dropped.
-            electionAt += replica.settings.heartbeatInterval
+            nextElectionAt += replica.settings.heartbeatInterval
         }
     }
 
@@ -70,8 +75,8 @@ extension PartitionMachine {
     /// rejoining, because its old records predate the records that were chosen without it, or if the move that removed
     /// the node is complete.
     /// - Parameter epoch: the epoch of the membership that this node has had so far.
-    private func isStale(under membership: Membership, knowing epoch: UInt64, digest: PartitionDigest) -> Bool {
-        if let joinEpoch = membership.joinEpoch(of: replica.me), membership.contains(replica.me) {
+    private func mustWipe(under membership: Membership, lastEpoch epoch: UInt64, digest: PartitionDigest) -> Bool {
+        if let joinEpoch = membership.joinEpoch(of: replica.localNode), membership.contains(replica.localNode) {
             return joinEpoch > epoch
         }
         return !membership.isJoint && (digest != PartitionDigest() || isQuarantined)
@@ -80,45 +85,46 @@ extension PartitionMachine {
     // MARK: - Ending a leadership
 
     /// Stops proposing. Once nothing is in flight, or at the deadline, takes the action that `reason` specifies.
-    mutating func close(_ reason: Leadership.Closing.Reason, in turn: inout Turn<some ReplicaStore>) {
-        let didApply = leadership?.close(reason, deadline: turn.now + replica.settings.drain)
-        if didApply == true { closeIfDrained(in: &turn) }
+    mutating func scheduleStepDown(_ reason: Leadership.PlannedStepDown.Reason, in turn: inout Turn<some ReplicaStore>)
+    {
+        let isScheduled = leadership?.scheduleStepDown(reason, deadline: turn.now + replica.settings.drain)
+        if isScheduled == true { stepDownIfDrained(in: &turn) }
     }
 
-    mutating func closeIfDrained(in turn: inout Turn<some ReplicaStore>) {
-        guard let leadership, let closing = leadership.closing,
-            leadership.isDrained && !leadership.isClosingDelayed || turn.now >= closing.deadline
+    mutating func stepDownIfDrained(in turn: inout Turn<some ReplicaStore>) {
+        guard let leadership, let closing = leadership.plannedStepDown,
+            leadership.isDrained && !leadership.isStepDownDelayed || turn.now >= closing.deadline
         else { return }
         switch closing.reason {
-        case .membership(let membership):
+        case .membershipChange(let membership):
             let successor = successor(under: membership)
             adoptIfNewer(membership, in: &turn)
             if let successor { replica.send(.handOver, to: successor, in: &turn) }
-        case .ballot:
+        case .reelection:
             stepDown(in: &turn)
             // The election is not forced, so that members that follow another leader can reject it. Two leaders without
             // a link between them would otherwise depose each other indefinitely.
             prepare(isForced: false, in: &turn)
-        case .handOver where !leadership.isDrained && !leadership.awaitsOnlyEmptyRegister:
+        case .transfer where !leadership.isDrained && !leadership.awaitsOnlyEmptyTransactionRecord:
             // The transfer is cancelled, because a successor elected now would leave in-flight proposals with an
             // unknown outcome.
-            self.leadership?.closing = nil
-        case .handOver where turn.now < closing.deadline && leadership.hasLargeFinishedRegister:
-            self.leadership?.writeRegister(of: &replica, in: &turn)
-        case .handOver(let successor):
+            self.leadership?.plannedStepDown = nil
+        case .transfer where turn.now < closing.deadline && leadership.hasLargeFinishedTransactionRecord:
+            self.leadership?.proposeTransactionRecord(of: &replica, in: &turn)
+        case .transfer(let successor):
             replica.send(.handOver, to: successor, in: &turn)
             stepDown(in: &turn)
             lastLeaderContactAt = turn.now
-            electionAt = turn.now + replica.settings.electionTimeout
+            nextElectionAt = turn.now + replica.settings.electionTimeout
         }
     }
 
     /// The successor of a leader that is no longer a member: the first member that is in sync. Without a named
     /// successor, the other members would wait for this node, and clients would wait for them.
     private func successor(under membership: Membership) -> NodeID? {
-        guard let leadership, !membership.contains(replica.me) else { return nil }
+        guard let leadership, !membership.contains(replica.localNode) else { return nil }
         return membership.members.first { member in
-            !replica.lost.contains(member)
+            !replica.disconnectedPeers.contains(member)
                 && replica.electorate.index(of: member).map { leadership.isInSync($0) } == true
         }
     }
@@ -130,9 +136,9 @@ extension PartitionMachine {
     /// Until then, the member continues in its current membership.
     mutating func raiseFence(to epoch: UInt64) {
         fence = max(fence, epoch)
-        if let announced, announced.membership.epoch < fence { self.announced = nil }
-        if case .membership(let next)? = leadership?.closing?.reason, next.epoch < fence {
-            leadership?.closing = nil
+        if let pendingMembership, pendingMembership.membership.epoch < fence { self.pendingMembership = nil }
+        if case .membershipChange(let next)? = leadership?.plannedStepDown?.reason, next.epoch < fence {
+            leadership?.plannedStepDown = nil
         }
     }
 
@@ -145,15 +151,15 @@ extension PartitionMachine {
         let membership = replica.state.membership
         let isRecoveryMove = membership.previousQuorum == .recovery
         // A partition that lost all replicas is recovered without a move. Only a recovery adds members at epoch 0.
-        guard isRecoveryMove || !wasMember && membership.joinEpoch(of: replica.me) == 0 else { return }
+        guard isRecoveryMove || !wasMember && membership.joinEpoch(of: replica.localNode) == 0 else { return }
         replica.state.promised = max(replica.state.promised, Ballot(counter: membership.epoch, node: NodeID(0)))
         highestSeenCounter = max(highestSeenCounter, replica.state.promised.counter)
         // The members' data directories may date from different times, so their lists of recent changes cannot explain
         // the differences between them.
         guard isRecoveryMove, membership.joined.allSatisfy({ $0.epoch == 0 }) else { return }
-        replica.recent = RecentChanges(capacity: replica.settings.recentChanges)
+        replica.recentChanges = RecentChanges(capacity: replica.settings.recentChanges)
         // An operator has accepted data loss, so the records that remain in a corrupt replica are the best available.
-        guard isQuarantined, membership.previous?.contains(replica.me) == true else { return }
+        guard isQuarantined, membership.previous?.contains(replica.localNode) == true else { return }
         store.acceptLoss()
         replica.endQuarantine(store: &store)
     }

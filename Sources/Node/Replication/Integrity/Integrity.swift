@@ -14,11 +14,11 @@ struct Integrity: Sendable {
     }
 
     /// The highest version that the replica had stored when the corruption was found; `nil` unless it is quarantined.
-    private(set) var quarantine: Version?
-    private var isSaved = true
+    private(set) var quarantineVersion: Version?
+    private var isQuarantineSaved = true
     private var ranges: RangeSums
     /// The most recently verified ranges. Repairs and failovers visit keys in order, so one scan serves many keys.
-    private var cached: (after: Key?, page: WalkPage)?
+    private var cachedPage: (after: Key?, page: WalkPage)?
     private var isChecking: Bool
     private var checkedUpTo: Key?
     /// Whether a request or a move waits for the remaining scans.
@@ -26,47 +26,47 @@ struct Integrity: Sendable {
     /// The search for keys that can still be served despite the corruption. It exists only on a quarantined replica
     /// without peers.
     private var salvage: Salvage?
-    private let pageKeys: Int
+    private let keysPerPage: Int
 
     /// Starts with an integrity check, which divides the partition into ranges.
     init(rangeKeys: Int, store: some ReplicaStore) {
         let total = (0..<PartitionDigest.bucketCount).reduce(0) { $0 &+ store.sum(ofBucket: $1) }
-        ranges = RangeSums(total: total, rangeKeys: rangeKeys)
-        pageKeys = 8 * rangeKeys
-        quarantine = store.quarantine
+        ranges = RangeSums(total: total, keysPerRange: rangeKeys)
+        keysPerPage = 8 * rangeKeys
+        quarantineVersion = store.quarantine
         isChecking = total != 0
     }
 
-    var isQuarantined: Bool { quarantine != nil }
+    var isQuarantined: Bool { quarantineVersion != nil }
     /// Whether a request or a move waits for the integrity check in progress. Routine checks do not count, because they
     /// can follow each other without a pause.
     var isCheckAwaited: Bool { isChecking && isAwaited }
     /// The number of ranges. It grows with each page of a long range that is being split.
     var rangeCount: Int { ranges.count }
 
-    var work: IntegrityWork {
+    var pendingWork: IntegrityWork {
         if let salvage, !salvage.isFinished { return salvage.suspectBuckets == nil ? .urgent : .background }
         return isChecking || ranges.needsSplitting ? (isAwaited ? .urgent : .background) : .none
     }
 
-    /// Updates the checksums for a write; see `RangeSums.record`.
-    mutating func record(_ key: Key, delta: UInt64, added: Int) {
-        ranges.record(key, delta: delta, added: added)
-        salvage?.record(key, delta: delta)
-        if isCached(key) { cached = nil }
+    /// Updates the checksums for a write; see `RangeSums.recordWrite`.
+    mutating func recordWrite(_ key: Key, delta: UInt64, added: Int) {
+        ranges.recordWrite(key, delta: delta, added: added)
+        salvage?.recordWrite(key, delta: delta)
+        if isCached(key) { cachedPage = nil }
     }
 
     mutating func markCorrupt(store: some ReplicaStore) {
-        guard quarantine == nil else { return }
-        quarantine = store.newest
-        isSaved = false
+        guard quarantineVersion == nil else { return }
+        quarantineVersion = store.newest
+        isQuarantineSaved = false
     }
 
-    /// Stages `quarantine` in the store if it has changed. Returns whether it had changed.
-    mutating func save(in store: inout some ReplicaStore) -> Bool {
-        guard !isSaved else { return false }
-        store.save(quarantine: quarantine)
-        isSaved = true
+    /// Stages `quarantineVersion` in the store if it has changed. Returns whether it had changed.
+    mutating func saveQuarantineIfChanged(in store: inout some ReplicaStore) -> Bool {
+        guard !isQuarantineSaved else { return false }
+        store.save(quarantine: quarantineVersion)
+        isQuarantineSaved = true
         return true
     }
 
@@ -74,17 +74,19 @@ struct Integrity: Sendable {
 
     /// Checks that `version`, which a lookup returned, is the version that this replica last stored for the key. `nil`
     /// means absent.
-    /// - Parameter isAlone: whether this is the only replica. Keys in a corrupt range are then served where possible.
-    mutating func attest(_ key: Key, is version: Version?, isAlone: Bool, store: some ReplicaStore) -> Attestation<Void>
+    /// - Parameter isSoleReplica: whether this is the only replica. Keys in a corrupt range are then served where
+    ///   possible.
+    mutating func attest(_ key: Key, is version: Version?, isSoleReplica: Bool, store: some ReplicaStore)
+        -> Attestation<Void>
     {
         if !isCached(key) {
             switch verify(after: ranges.start(ofRangeWith: key), keys: 0, store: store) {
             case .intact: break
             case .pending: return .pending
-            case .corrupt: return isAlone ? salvaged(key, is: version) : .corrupt
+            case .corrupt: return isSoleReplica ? attestBySalvage(key, is: version) : .corrupt
             }
         }
-        guard cached?.page.version(of: key) != version else { return .intact(()) }
+        guard cachedPage?.page.version(of: key) != version else { return .intact(()) }
         markCorrupt(store: store)
         return .corrupt
     }
@@ -92,8 +94,8 @@ struct Integrity: Sendable {
     /// Returns the next attested page of a walk, which lists the keys and versions of these digest buckets in key
     /// order. The page may be empty and still have a `next`.
     mutating func walk(buckets: UInt64, after: Key?, store: some ReplicaStore) -> Attestation<WalkPage> {
-        let verdict = verify(after: after, keys: pageKeys, store: store)
-        guard case .intact(let page) = verdict else { return verdict }
+        let attestation = verify(after: after, keys: keysPerPage, store: store)
+        guard case .intact(let page) = attestation else { return attestation }
         let entries = page.entries.drop { entry in after.map { entry.key <= $0 } ?? false }
             .filter { buckets & PartitionDigest.bit(of: $0.key) != 0 }
         return .intact(store.walked(WalkPage(entries: Array(entries), next: page.next), after: after))
@@ -106,7 +108,7 @@ struct Integrity: Sendable {
     mutating func verify(after: Key?, keys: Int, store: some ReplicaStore) -> Attestation<WalkPage> {
         switch ranges.verify(after: after, keys: keys, store: store) {
         case .intact(let page):
-            cached = (after, page)
+            cachedPage = (after, page)
             return .intact(page)
         case .pending:
             isAwaited = true
@@ -119,9 +121,9 @@ struct Integrity: Sendable {
         }
     }
 
-    private mutating func salvaged(_ key: Key, is version: Version?) -> Attestation<Void> {
+    private mutating func attestBySalvage(_ key: Key, is version: Version?) -> Attestation<Void> {
         // The detected corruption does not affect later writes, so a client can overwrite a lost key.
-        if let version, let quarantine, version > quarantine { return .intact(()) }
+        if let version, let quarantineVersion, version > quarantineVersion { return .intact(()) }
         if salvage == nil { salvage = Salvage() }
         guard let suspects = salvage?.suspectBuckets else { return .pending }
         return suspects & PartitionDigest.bit(of: key) == 0 ? .intact(()) : .corrupt
@@ -129,11 +131,11 @@ struct Integrity: Sendable {
 
     /// Whether the key can be attested without a scan.
     func isCached(_ key: Key) -> Bool {
-        guard let cached else { return false }
-        return cached.after.map { $0 < key } ?? true && cached.page.next.map { key <= $0 } ?? true
+        guard let cachedPage else { return false }
+        return cachedPage.after.map { $0 < key } ?? true && cachedPage.page.next.map { key <= $0 } ?? true
     }
 
-    mutating func dropCache() { cached = nil }
+    mutating func dropCache() { cachedPage = nil }
 
     // MARK: - Integrity checks
 
@@ -148,11 +150,11 @@ struct Integrity: Sendable {
     /// Does the next part of the pending work, by scanning one page.
     mutating func step(store: some ReplicaStore) {
         if salvage?.isFinished == false {
-            salvage?.step(keys: pageKeys, store: store)
+            salvage?.step(keys: keysPerPage, store: store)
         } else if ranges.needsSplitting, isAwaited || !isChecking {
             if case .corrupt? = ranges.splitNext(store: store) { markCorrupt(store: store) }
         } else if isChecking {
-            switch ranges.advance(after: checkedUpTo, keys: pageKeys / 2, store: store) {
+            switch ranges.verifyOrSplit(after: checkedUpTo, keys: keysPerPage / 2, store: store) {
             case .intact(let page):
                 (checkedUpTo, isChecking) = (page.next, page.next != nil)
             case .corrupt(let end):
@@ -162,7 +164,7 @@ struct Integrity: Sendable {
                 break
             }
         }
-        if work == .none { isAwaited = false }
+        if pendingWork == .none { isAwaited = false }
     }
 }
 

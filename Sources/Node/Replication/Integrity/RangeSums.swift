@@ -8,58 +8,58 @@ import KVProtocols
 /// computed from the backend's results: the pieces that are split off a range stay provisional until the sums of all
 /// pieces add up to the sum of that range.
 struct RangeSums: Sendable {
-    enum Verdict {
+    enum VerificationResult {
         /// The verified keys and versions of one or more consecutive ranges. The page's `next` is the upper bound of
         /// the last range.
         case intact(WalkPage)
-        /// The range is too long to verify in one step. `advance` continues the verification.
+        /// The range is too long to verify in one step. `verifyOrSplit` continues the verification.
         case pending
         case corrupt(upTo: Key?)
         case unreadable
     }
 
-    private struct Span: Sendable {
+    private struct KeyRange: Sendable {
         enum State { case trusted, provisional, corrupt }
 
         /// The inclusive upper bound; `nil` for the last range.
-        let last: Key?
-        /// A copy of the first bytes of `last`, so that a search need not fetch a key from memory at every step.
-        let head: KeyHead
+        let upperBound: Key?
+        /// A copy of the first bytes of `upperBound`, so that a search need not fetch a key from memory at every step.
+        let upperBoundHead: KeySortPrefix
         var sum: UInt64
         /// The estimated number of keys in the range, which is used to size scans.
         var count: Int
         var state: State
 
-        init(last: Key?, sum: UInt64, count: Int, state: State = .trusted) {
-            self.last = last
+        init(upperBound: Key?, sum: UInt64, count: Int, state: State = .trusted) {
+            self.upperBound = upperBound
             self.sum = sum
             self.count = count
             self.state = state
-            head = KeyHead(last?.bytes ?? [])
+            upperBoundHead = KeySortPrefix(upperBound?.bytes ?? [])
         }
     }
 
-    private var spans: [Span]
-    private let rangeKeys: Int
+    private var ranges: [KeyRange]
+    private let keysPerRange: Int
     /// Whether a range may be too long to verify in one step.
     private(set) var needsSplitting = false
 
-    var count: Int { spans.count }
+    var count: Int { ranges.count }
 
     /// The most keys that one call scans.
-    private var scanLimit: Int { 16 * rangeKeys }
+    private var scanLimit: Int { 16 * keysPerRange }
 
-    init(total: UInt64, rangeKeys: Int) {
-        spans = [Span(last: nil, sum: total, count: 0)]
-        self.rangeKeys = max(1, rangeKeys)
+    init(total: UInt64, keysPerRange: Int) {
+        ranges = [KeyRange(upperBound: nil, sum: total, count: 0)]
+        self.keysPerRange = max(1, keysPerRange)
     }
 
     /// Accounts for a write that changed the digest by `delta` and the number of records by `added`. O(log ranges).
-    mutating func record(_ key: Key, delta: UInt64, added: Int) {
+    mutating func recordWrite(_ key: Key, delta: UInt64, added: Int) {
         let index = index(containing: key)
-        spans[index].sum &+= delta
-        spans[index].count += added
-        if spans[index].count >= scanLimit, spans[index].state == .trusted { needsSplitting = true }
+        ranges[index].sum &+= delta
+        ranges[index].count += added
+        if ranges[index].count >= scanLimit, ranges[index].state == .trusted { needsSplitting = true }
     }
 
     /// The exclusive lower bound of the key's range.
@@ -67,24 +67,24 @@ struct RangeSums: Sendable {
 
     /// Verifies the range that contains the keys just after `key`, and further ranges up to a total of about `keys`
     /// keys.
-    mutating func verify(after key: Key?, keys: Int, store: some ReplicaStore) -> Verdict {
+    mutating func verify(after key: Key?, keys: Int, store: some ReplicaStore) -> VerificationResult {
         let index = index(after: key)
-        let isBeingSplit = spans[index].state == .provisional || followsProvisional(index)
+        let isBeingSplit = ranges[index].state == .provisional || followsProvisional(index)
         return isBeingSplit ? .pending : scan(index, keys: keys, store: store)
     }
 
     /// Like `verify`, but also continues splitting a long range. A page may then start later than `key`.
-    mutating func advance(after key: Key?, keys: Int, store: some ReplicaStore) -> Verdict {
+    mutating func verifyOrSplit(after key: Key?, keys: Int, store: some ReplicaStore) -> VerificationResult {
         var index = index(after: key)
-        while spans[index].state == .provisional { index += 1 }
+        while ranges[index].state == .provisional { index += 1 }
         return scan(index, keys: keys, store: store)
     }
 
     /// Takes one step of splitting a long range. Returns `nil` if no range needs splitting. Cost: O(ranges) and one
     /// scan.
-    mutating func splitNext(store: some ReplicaStore) -> Verdict? {
-        let next = spans.indices.first { index in
-            spans[index].state == .trusted && (spans[index].count >= scanLimit || followsProvisional(index))
+    mutating func splitNext(store: some ReplicaStore) -> VerificationResult? {
+        let next = ranges.indices.first { index in
+            ranges[index].state == .trusted && (ranges[index].count >= scanLimit || followsProvisional(index))
         }
         needsSplitting = next != nil
         return next.map { scan($0, keys: 0, store: store) }
@@ -92,11 +92,11 @@ struct RangeSums: Sendable {
 
     // MARK: - Scanning
 
-    private mutating func scan(_ index: Int, keys: Int, store: some ReplicaStore) -> Verdict {
-        guard spans[index].state != .corrupt else { return .corrupt(upTo: spans[index].last) }
-        let expected = followsProvisional(index) ? scanLimit : max(keys, spans[index].count + 1, 1)
+    private mutating func scan(_ index: Int, keys: Int, store: some ReplicaStore) -> VerificationResult {
+        guard ranges[index].state != .corrupt else { return .corrupt(upTo: ranges[index].upperBound) }
+        let expected = followsProvisional(index) ? scanLimit : max(keys, ranges[index].count + 1, 1)
         let limit = min(scanLimit, expected)
-        switch store.versions(after: lowerBound(of: index), through: spans[index].last, limit: limit) {
+        switch store.versions(after: lowerBound(of: index), through: ranges[index].upperBound, limit: limit) {
         case .found(let page) where covers(page, index): return compare(page, from: index, seed: store.digestSeed)
         case .found where limit < scanLimit: return scan(index, keys: scanLimit, store: store)
         case .found(let page): return splitOff(page.entries, from: index, seed: store.digestSeed)
@@ -106,61 +106,61 @@ struct RangeSums: Sendable {
     }
 
     private func covers(_ page: WalkPage, _ index: Int) -> Bool {
-        guard let reach = page.next else { return true }
-        return spans[index].last.map { $0 <= reach } ?? false
+        guard let pageEnd = page.next else { return true }
+        return ranges[index].upperBound.map { $0 <= pageEnd } ?? false
     }
 
     /// Compares the page with the checksums of the ranges that the page covers, and stops at the first range that
     /// differs.
-    private mutating func compare(_ page: WalkPage, from first: Int, seed: UInt64) -> Verdict {
-        var (end, used) = (first, 0)
-        while end < spans.count, spans[end].state == .trusted, covers(page, end) {
-            let last = spans[end].last
-            let entries = page.entries[used...].prefix { entry in last.map { entry.key <= $0 } ?? true }
-            guard isAscending(entries, in: end), Self.sum(entries, seed: seed) == spans[end].sum else { break }
-            spans[end].count = entries.count
-            (end, used) = (end + 1, entries.endIndex)
+    private mutating func compare(_ page: WalkPage, from first: Int, seed: UInt64) -> VerificationResult {
+        var (end, verifiedCount) = (first, 0)
+        while end < ranges.count, ranges[end].state == .trusted, covers(page, end) {
+            let upperBound = ranges[end].upperBound
+            let entries = page.entries[verifiedCount...].prefix { entry in upperBound.map { entry.key <= $0 } ?? true }
+            guard isAscending(entries, in: end), Self.sum(entries, seed: seed) == ranges[end].sum else { break }
+            ranges[end].count = entries.count
+            (end, verifiedCount) = (end + 1, entries.endIndex)
         }
         guard end > first else { return markCorrupt(first) }
         resolveProvisional(before: first, as: .trusted)
-        let verified = WalkPage(entries: Array(page.entries[..<used]), next: spans[end - 1].last)
-        let isTooCoarse = spans[first..<end].contains { $0.count > 2 * rangeKeys }
-        if isTooCoarse || end - first > 2 * used / rangeKeys + 1 {
-            spans.replaceSubrange(first..<end, with: pieces(of: verified, .trusted, seed: seed))
+        let verified = WalkPage(entries: Array(page.entries[..<verifiedCount]), next: ranges[end - 1].upperBound)
+        let isTooCoarse = ranges[first..<end].contains { $0.count > 2 * keysPerRange }
+        if isTooCoarse || end - first > 2 * verifiedCount / keysPerRange + 1 {
+            ranges.replaceSubrange(first..<end, with: pieces(of: verified, .trusted, seed: seed))
         }
         return .intact(verified)
     }
 
-    private mutating func splitOff(_ entries: [WalkPage.Entry], from index: Int, seed: UInt64) -> Verdict {
-        guard let reach = entries.last?.key, isAscending(entries[...], in: index) else { return markCorrupt(index) }
-        let pieces = pieces(of: WalkPage(entries: entries, next: reach), .provisional, seed: seed)
-        for piece in pieces { spans[index].sum &-= piece.sum }
-        spans.insert(contentsOf: pieces, at: index)
+    private mutating func splitOff(_ entries: [WalkPage.Entry], from index: Int, seed: UInt64) -> VerificationResult {
+        guard let pageEnd = entries.last?.key, isAscending(entries[...], in: index) else { return markCorrupt(index) }
+        let pieces = pieces(of: WalkPage(entries: entries, next: pageEnd), .provisional, seed: seed)
+        for piece in pieces { ranges[index].sum &-= piece.sum }
+        ranges.insert(contentsOf: pieces, at: index)
         needsSplitting = true
         return .pending
     }
 
-    private mutating func markCorrupt(_ index: Int) -> Verdict {
-        spans[index].state = .corrupt
+    private mutating func markCorrupt(_ index: Int) -> VerificationResult {
+        ranges[index].state = .corrupt
         resolveProvisional(before: index, as: .corrupt)
-        return .corrupt(upTo: spans[index].last)
+        return .corrupt(upTo: ranges[index].upperBound)
     }
 
     /// Sets the state of the provisional pieces that were split off a range, once the range's remainder has been
     /// checked.
-    private mutating func resolveProvisional(before remainder: Int, as state: Span.State) {
+    private mutating func resolveProvisional(before remainder: Int, as state: KeyRange.State) {
         var index = remainder
         while followsProvisional(index) {
             index -= 1
-            spans[index].state = state
+            ranges[index].state = state
         }
     }
 
-    private func pieces(of page: WalkPage, _ state: Span.State, seed: UInt64) -> [Span] {
-        stride(from: 0, to: max(1, page.entries.count), by: rangeKeys).map { start in
-            let entries = page.entries[start...].prefix(rangeKeys)
-            return Span(
-                last: entries.endIndex == page.entries.count ? page.next : entries.last?.key,
+    private func pieces(of page: WalkPage, _ state: KeyRange.State, seed: UInt64) -> [KeyRange] {
+        stride(from: 0, to: max(1, page.entries.count), by: keysPerRange).map { start in
+            let entries = page.entries[start...].prefix(keysPerRange)
+            return KeyRange(
+                upperBound: entries.endIndex == page.entries.count ? page.next : entries.last?.key,
                 sum: Self.sum(entries, seed: seed), count: entries.count, state: state)
         }
     }
@@ -176,17 +176,18 @@ struct RangeSums: Sendable {
 
     // MARK: - Locating ranges
 
-    private func lowerBound(of index: Int) -> Key? { index > 0 ? spans[index - 1].last : nil }
+    private func lowerBound(of index: Int) -> Key? { index > 0 ? ranges[index - 1].upperBound : nil }
 
-    private func followsProvisional(_ index: Int) -> Bool { index > 0 && spans[index - 1].state == .provisional }
+    private func followsProvisional(_ index: Int) -> Bool { index > 0 && ranges[index - 1].state == .provisional }
 
     private func index(containing key: Key) -> Int {
-        var (low, high) = (0, spans.count - 1)
-        let head = KeyHead(key.bytes)
+        var (low, high) = (0, ranges.count - 1)
+        let head = KeySortPrefix(key.bytes)
         while low < high {
             // `middle` is never the last range, which has no upper bound.
             let middle = (low + high) / 2
-            let isBefore: Bool = spans[middle].head.precedes(head) ?? spans[middle].last.map { $0 < key } ?? false
+            let isBefore: Bool =
+                ranges[middle].upperBoundHead.precedes(head) ?? ranges[middle].upperBound.map { $0 < key } ?? false
             if isBefore { low = middle + 1 } else { high = middle }
         }
         return low
@@ -195,6 +196,6 @@ struct RangeSums: Sendable {
     private func index(after key: Key?) -> Int {
         guard let key else { return 0 }
         let index = index(containing: key)
-        return spans[index].last == key ? index + 1 : index
+        return ranges[index].upperBound == key ? index + 1 : index
     }
 }

@@ -6,12 +6,12 @@ struct Salvage: Sendable {
     /// A bit mask of the buckets whose records differ from the digest; `nil` until the first scan has finished.
     private(set) var suspectBuckets: UInt64?
     private(set) var isFinished = false
-    private var sums = [UInt64](repeating: 0, count: PartitionDigest.bucketCount)
+    private var bucketSums = [UInt64](repeating: 0, count: PartitionDigest.bucketCount)
     private var scannedUpTo: Key?
 
     /// Accounts for a write if its key has already been scanned.
-    mutating func record(_ key: Key, delta: UInt64) {
-        if let scannedUpTo, key <= scannedUpTo { sums[PartitionDigest.bucket(of: key)] &+= delta }
+    mutating func recordWrite(_ key: Key, delta: UInt64) {
+        if let scannedUpTo, key <= scannedUpTo { bucketSums[PartitionDigest.bucket(of: key)] &+= delta }
     }
 
     /// Starts another scan for further corruption. The previous result applies until the new scan has finished.
@@ -28,11 +28,13 @@ struct Salvage: Sendable {
         for entry in found.value?.entries ?? [] {
             // In a corrupt tree, a lookup can miss a record that a scan finds.
             if case .absent = store.record(of: entry.key) { continue }
-            sums[PartitionDigest.bucket(of: entry.key)] &+=
+            bucketSums[PartitionDigest.bucket(of: entry.key)] &+=
                 PartitionDigest.hash(entry.key, entry.version, seed: store.digestSeed)
         }
         if let next = found.value?.next, scannedUpTo.map({ $0 < next }) ?? true { return scannedUpTo = next }
         isFinished = true
-        suspectBuckets = sums.indices.reduce(0) { sums[$1] == store.sum(ofBucket: $1) ? $0 : $0 | 1 << UInt64($1) }
+        suspectBuckets = bucketSums.indices.reduce(0) {
+            bucketSums[$1] == store.sum(ofBucket: $1) ? $0 : $0 | 1 << UInt64($1)
+        }
     }
 }

@@ -3,34 +3,38 @@ import KVProtocols
 /// Rule 4: a read returns only after R members of each set have confirmed that they still accept this leader's ballot,
 /// in a round sent after the read arrived.
 extension Leadership {
-    func isConfirmed(_ waiting: Waiting) -> Bool { waiting.round.map { confirmation.confirmedRound >= $0 } ?? false }
+    func isConfirmed(_ waiting: WaitingOperation) -> Bool {
+        waiting.round.map { confirmation.confirmedRound >= $0 } ?? false
+    }
 
     /// Sends the next confirmation round if it has been requested. One round covers every operation that waits for a
     /// confirmation.
-    mutating func sendConfirmIfWanted(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        guard confirmation.isWanted else { return }
-        let leader = replica.electorate.index(of: replica.me)
+    mutating func sendConfirmIfRequested(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+        guard confirmation.isRoundRequested else { return }
+        let leader = replica.electorate.index(of: replica.localNode)
         if successorPoll?.round == confirmation.nextRound
-            || confirmation.isDue(now: turn.now, interval: replica.settings.heartbeatInterval)
+            || confirmation.isHeartbeatDue(now: turn.now, interval: replica.settings.heartbeatInterval)
         {
-            routing.probe(from: confirmation.nextRound)
+            routing.restartProbing(from: confirmation.nextRound)
         }
-        let only = leader.flatMap { routing.recipient(leader: $0, electorate: replica.electorate) }
-        let round = confirmation.begin(leader: leader, now: turn.now, isHeartbeat: only == nil)
-        let claim = replica.claims.send(in: round, store: turn.store)
-        replica.sendToOthers(Self.message(of: round, claim), among: only ?? .max, in: &turn)
-        if let only { routing.withhold(.init(round: round, claim: claim, recipient: only, sentAt: turn.now)) }
+        let soleRecipient = leader.flatMap { routing.recipient(leader: $0, electorate: replica.electorate) }
+        let round = confirmation.beginRound(leader: leader, now: turn.now, isHeartbeat: soleRecipient == nil)
+        let claim = replica.claims.takeClaim(in: round, store: turn.store)
+        replica.sendToOthers(Self.message(of: round, claim), among: soleRecipient ?? .max, in: &turn)
+        if let soleRecipient {
+            routing.withhold(.init(round: round, claim: claim, recipient: soleRecipient, sentAt: turn.now))
+        }
         if replica.electorate.isReadQuorum(ownBit) {
             // The leader alone is a read quorum here, and its promise was durable before it was elected. Its own
             // confirmation does not wait for the disk, because a full disk must not prevent reads.
-            replica.send(.confirmed(round: round), to: replica.me, in: &turn)
+            replica.send(.confirmed(round: round), to: replica.localNode, in: &turn)
         }
     }
 
     /// Sends the withheld rounds to the remaining followers. A round is withheld if it was sent to only one follower
     /// and is not confirmed yet.
     mutating func sendWithheldRounds(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        routing.probe(from: confirmation.nextRound)
+        routing.restartProbing(from: confirmation.nextRound)
         for entry in routing.takeWithheld() {
             replica.sendToOthers(Self.message(of: entry.round, entry.claim), among: ~entry.recipient, in: &turn)
         }
@@ -41,31 +45,33 @@ extension Leadership {
     }
 
     /// Handles a member's confirmation that it still accepted this ballot in that round.
-    mutating func confirmed(
+    mutating func handleConfirmation(
         _ round: UInt64, isVerified: Bool, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        guard confirmation.record(round, by: index, electorate: replica.electorate, now: turn.now) else { return }
-        if !routing.record(round, isVerified: isVerified, by: index, now: turn.now) {
+        guard confirmation.recordResponse(round, by: index, electorate: replica.electorate, now: turn.now) else {
+            return
+        }
+        if !routing.recordResponse(round, isVerified: isVerified, by: index, now: turn.now) {
             sendWithheldRounds(of: &replica, in: &turn)
         }
         if replica.claims.firstOpenRound != nil {
-            let responded = roundRespondedByAll(of: replica)
-            replica.claims.close(abandoningUpTo: responded)
+            let responded = lastRoundWithAllResponses(of: replica)
+            replica.claims.closeRounds(abandoningUpTo: responded)
         }
-        releaseConfirmed(of: &replica, in: &turn)
-        releaseReads(in: &turn)
+        resumeConfirmedOperations(of: &replica, in: &turn)
+        respondToCommittedReads(in: &turn)
     }
 
-    mutating func releaseConfirmed(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        let reached = min(confirmation.confirmedRound, (replica.claims.firstOpenRound ?? .max) - 1)
-        while let waiting = waiters.takeConfirmed(upTo: reached) { proceed(waiting, of: &replica, in: &turn) }
+    mutating func resumeConfirmedOperations(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+        let completedRound = min(confirmation.confirmedRound, (replica.claims.firstOpenRound ?? .max) - 1)
+        while let waiting = waiters.takeConfirmed(upTo: completedRound) { proceed(waiting, of: &replica, in: &turn) }
     }
 
     /// Responds to the reads and barriers whose earlier proposals are all chosen.
-    mutating func releaseReads(in turn: inout Turn<some ReplicaStore>) {
+    mutating func respondToCommittedReads(in turn: inout Turn<some ReplicaStore>) {
         while let read = waiters.takeRead(before: proposals.firstUnchosen) { turn.respond(read.id, read.outcome) }
-        guard isComplete, waiters.hasBarriers else { return }
+        guard knowsAllKeys, waiters.hasBarriers else { return }
         for id in waiters.takeBarriers(confirmedUpTo: confirmation.confirmedRound, before: proposals.firstUnchosen) {
             turn.respond(id, .passed)
         }

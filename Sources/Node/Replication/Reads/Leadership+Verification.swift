@@ -19,40 +19,41 @@ extension Leadership {
     /// Adds the operation's keys to the claim of the next round, each key only once. Many keys take several rounds, so
     /// that they do not block any replica's event loop for long. Returns whether the operation was queued to wait for
     /// the response to a claim.
-    mutating func awaitsClaim(
-        _ waiting: inout Waiting, _ keys: some RandomAccessCollection<Key>, of replica: inout ReplicaState
+    mutating func claimVersions(
+        _ waiting: inout WaitingOperation, _ keys: some RandomAccessCollection<Key>, of replica: inout ReplicaState
     ) -> Bool {
-        guard waiting.claimedKeys < keys.count, verifiesWithPeers(replica) else { return false }
+        guard waiting.claimedKeyCount < keys.count, verifiesWithPeers(replica) else { return false }
         let round = confirmation.nextRound
-        if waiting.claimedIn == 0 { waiting.claimedIn = round }
+        if waiting.firstClaimRound == 0 { waiting.firstClaimRound = round }
         let isWrite = waiting.operation.isWrite
         var (isVerified, remainingKeys): (Bool, Int) = (true, replica.settings.claimKeys)
-        for key in keys.dropFirst(waiting.claimedKeys) {
-            waiting.claimedKeys += 1
+        for key in keys.dropFirst(waiting.claimedKeyCount) {
+            waiting.claimedKeyCount += 1
             let written = proposals.newestInFlight(key).map { Version(ballot: ballot, sequence: $0) }
-            guard !replica.claims.want(key, in: round, written: written, isForWrite: isWrite) else { continue }
+            guard !replica.claims.addKey(key, in: round, written: written, isForWrite: isWrite) else { continue }
             (isVerified, remainingKeys) = (false, remainingKeys - 1)
             if remainingKeys <= 0 { break }
         }
         guard !isVerified else { return false }
-        waiting.round = confirmation.request()
+        waiting.round = confirmation.requestRound()
         waiters.awaitConfirmation(waiting)
         return true
     }
 
     /// Reads and verifies the key's newest record for an operation.
     mutating func lookUp(
-        _ key: Key, for waiting: Waiting, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
+        _ key: Key, for waiting: WaitingOperation, of replica: inout ReplicaState,
+        in turn: inout Turn<some ReplicaStore>
     ) -> Lookup {
         let found = turn.store.record(of: key)
         guard found.isDefinite else {
             waiters.park(waiting, on: key)
-            foundCorrupt(key, of: &replica, in: &turn)
+            handleCorruptRecord(key, of: &replica, in: &turn)
             return .deferred
         }
         let record = found.value
         if !replica.integrity.isQuarantined,
-            !verifiesWithPeers(replica) || replica.claims.verifies(key, is: record?.version)
+            !verifiesWithPeers(replica) || replica.claims.isVerified(key, version: record?.version)
         {
             return .verified(record)
         }
@@ -61,17 +62,17 @@ extension Leadership {
             return .verified(record)
         case .pending:
             var waiting = waiting
-            (waiting.claimedIn, waiting.claimedKeys) = (0, 0)
+            (waiting.firstClaimRound, waiting.claimedKeyCount) = (0, 0)
             waiters.park(waiting, on: .nextTick)
         case .corrupt:
             // A request rejected with `electing` is retried, and reaches the replica that takes over.
-            finish(waiting, .refused(replica.isAlone ? .failed : .electing), in: &turn)
+            finish(waiting, .rejected(replica.isSoleReplica ? .failed : .electing), in: &turn)
         }
         return .deferred
     }
 
     /// The last round that has a response from every replica that could confirm a claim.
-    func roundRespondedByAll(of replica: borrowing ReplicaState) -> UInt64 {
+    func lastRoundWithAllResponses(of replica: borrowing ReplicaState) -> UInt64 {
         let others = replica.reachable & ~ownBit
         var lowest = confirmation.confirmedRound
         for index in peers.indices where others & Electorate.bit(at: index) != 0 && isInSync(index) {
@@ -82,11 +83,12 @@ extension Leadership {
 
     /// Stops waiting for slow replicas, and retries the operations that waited for a scan.
     mutating func tickVerification(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        replica.claims.close(abandoningUpTo: min(confirmation.confirmedRound, (routing.firstWithheldRound ?? .max) - 1))
+        replica.claims.closeRounds(
+            abandoningUpTo: min(confirmation.confirmedRound, (routing.firstWithheldRound ?? .max) - 1))
         if routing.isOverdue(now: turn.now) { sendWithheldRounds(of: &replica, in: &turn) }
-        releaseConfirmed(of: &replica, in: &turn)
+        resumeConfirmedOperations(of: &replica, in: &turn)
         wake(.nextTick, of: &replica, in: &turn)
         guard !replica.claims.isEmpty else { return }
-        replica.claims.forget(before: waiters.oldestClaim ?? confirmation.nextRound)
+        replica.claims.forget(before: waiters.oldestClaimRound ?? confirmation.nextRound)
     }
 }

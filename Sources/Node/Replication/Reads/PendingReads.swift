@@ -9,7 +9,7 @@ struct PendingReads: Sendable {
         let id: UInt64
         let outcome: Outcome
         /// The sequence number of the last proposal that has to be committed before the result is returned.
-        let upTo: UInt64
+        let lastAwaitedSequence: UInt64
     }
 
     /// The limit for the total size of the values in `reads`. Further reads wait until their keys have no writes in
@@ -29,7 +29,7 @@ struct PendingReads: Sendable {
 
     /// Removes and returns the next read if it depends only on proposals before `sequence`.
     mutating func take(before sequence: UInt64) -> Read? {
-        guard let read = reads.first, read.upTo < sequence else { return nil }
+        guard let read = reads.first, read.lastAwaitedSequence < sequence else { return nil }
         reads.removeFirst()
         // Copy the remaining reads from time to time, because a slice keeps removed elements alive.
         if reads.count <= reads.startIndex { reads = ArraySlice(Array(reads)) }

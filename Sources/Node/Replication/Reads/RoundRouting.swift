@@ -8,7 +8,7 @@ import KVProtocols
 /// routing. Times are in milliseconds.
 struct RoundRouting: Sendable {
     /// A round that has been sent only to `recipient`.
-    struct Withheld: Sendable {
+    struct WithheldRound: Sendable {
         let round: UInt64
         let claim: VersionClaim?
         let recipient: Electorate.Set
@@ -16,20 +16,20 @@ struct RoundRouting: Sendable {
     }
 
     /// A follower counts as fast if it responds at most this long after the fastest follower.
-    private static let tolerance: UInt64 = 2
-    private static let timeout: UInt64 = 20
+    private static let latencyTolerance: UInt64 = 2
+    private static let responseTimeout: UInt64 = 20
 
     /// The first round whose responses are used to determine which followers are fast.
     private var probeRound: UInt64 = 0
     private var firstResponseAt: UInt64 = 0
-    private var prompt: Electorate.Set = 0
-    private var withheld: [Withheld] = []
+    private var fastFollowers: Electorate.Set = 0
+    private var withheldRounds: [WithheldRound] = []
 
-    var firstWithheldRound: UInt64? { withheld.first?.round }
+    var firstWithheldRound: UInt64? { withheldRounds.first?.round }
 
     /// Forgets which followers are fast, so that `round` and later rounds go to all followers until one of them
     /// verifies a claim.
-    mutating func probe(from round: UInt64) { (probeRound, prompt) = (round, 0) }
+    mutating func restartProbing(from round: UInt64) { (probeRound, fastFollowers) = (round, 0) }
 
     /// The only follower that gets the next round; `nil` if all followers get it.
     ///
@@ -37,7 +37,7 @@ struct RoundRouting: Sendable {
     /// evenly, and lets a node's partitions share one network write.
     func recipient(leader: Int, electorate: Electorate) -> Electorate.Set? {
         var best: (distance: UInt32, bit: Electorate.Set)?
-        for (index, node) in electorate.nodes.enumerated() where prompt & Electorate.bit(at: index) != 0 {
+        for (index, node) in electorate.nodes.enumerated() where fastFollowers & Electorate.bit(at: index) != 0 {
             let (distance, bit) = (node.rawValue &- electorate.nodes[leader].rawValue, Electorate.bit(at: index))
             guard distance <= best?.distance ?? .max, electorate.isReadQuorum(bit | Electorate.bit(at: leader)) else {
                 continue
@@ -47,25 +47,27 @@ struct RoundRouting: Sendable {
         return best?.bit
     }
 
-    mutating func withhold(_ entry: Withheld) { withheld.append(entry) }
+    mutating func withhold(_ entry: WithheldRound) { withheldRounds.append(entry) }
 
     /// Records a follower's response to a round. Returns `false` if the round was withheld from the other followers and
     /// this response does not confirm the round's claim.
-    mutating func record(_ round: UInt64, isVerified: Bool, by member: Int, now: UInt64) -> Bool {
+    mutating func recordResponse(_ round: UInt64, isVerified: Bool, by member: Int, now: UInt64) -> Bool {
         if isVerified, round >= probeRound {
-            if prompt == 0 { firstResponseAt = now }
-            if now <= firstResponseAt + Self.tolerance { prompt |= Electorate.bit(at: member) }
+            if fastFollowers == 0 { firstResponseAt = now }
+            if now <= firstResponseAt + Self.latencyTolerance { fastFollowers |= Electorate.bit(at: member) }
         }
-        guard let index = withheld.firstIndex(where: { $0.round == round }) else { return true }
-        guard isVerified || withheld[index].claim == nil else { return false }
-        withheld.remove(at: index)
+        guard let index = withheldRounds.firstIndex(where: { $0.round == round }) else { return true }
+        guard isVerified || withheldRounds[index].claim == nil else { return false }
+        withheldRounds.remove(at: index)
         return true
     }
 
-    func isOverdue(now: UInt64) -> Bool { withheld.first.map { now >= $0.sentAt + Self.timeout } ?? false }
+    func isOverdue(now: UInt64) -> Bool {
+        withheldRounds.first.map { now >= $0.sentAt + Self.responseTimeout } ?? false
+    }
 
-    mutating func takeWithheld() -> [Withheld] {
-        defer { withheld = [] }
-        return withheld
+    mutating func takeWithheld() -> [WithheldRound] {
+        defer { withheldRounds = [] }
+        return withheldRounds
     }
 }

@@ -23,7 +23,7 @@ public struct VersionClaim: Hashable, Sendable {
     init(_ keys: [Key], store: some ReplicaStore, note: (Key, Version?) -> Void = { _, _ in }) {
         self.init(keys: keys, buckets: 0, versions: 0)
         for key in keys {
-            let version = store.version(of: key).known
+            let version = store.version(of: key).reportedVersion
             note(key, version)
             buckets &+= store.sum(ofBucket: PartitionDigest.bucket(of: key))
             if let version { versions &+= PartitionDigest.hash(key, version, seed: store.digestSeed) }
@@ -40,51 +40,51 @@ struct VersionClaims: Sendable {
         /// version then needs no confirmation.
         var round: UInt64
         /// The last round in which an operation needed the key.
-        var wantedIn: UInt64
+        var lastNeededRound: UInt64
         var isForWrite: Bool
     }
 
-    private struct Sent: Sendable {
+    private struct SentClaim: Sendable {
         let round: UInt64
         let keys: [Key]
         var isConfirmed: Bool = false
     }
 
     private var entries: [Key: Entry] = [:]
-    private var unsent: [Key] = []
-    private var open: [Sent] = []
+    private var unsentKeys: [Key] = []
+    private var openClaims: [SentClaim] = []
     /// The last closed round. All claims up to it have been confirmed or removed.
-    private var closedRound: UInt64 = 0
+    private var lastClosedRound: UInt64 = 0
 
     var isEmpty: Bool { entries.isEmpty }
 
     /// The oldest round whose claim still awaits a response.
-    var firstOpenRound: UInt64? { open.first?.round }
+    var firstOpenRound: UInt64? { openClaims.first?.round }
 
     /// Adds the key to the claim of `round`, which is the next round to be sent. Returns whether the key's version is
     /// verified already.
     /// - Parameter written: the version of a write in flight, which the leader knows without its backend.
-    mutating func want(_ key: Key, in round: UInt64, written: Version?, isForWrite: Bool) -> Bool {
+    mutating func addKey(_ key: Key, in round: UInt64, written: Version?, isForWrite: Bool) -> Bool {
         if let index = entries.index(forKey: key) {
-            entries.values[index].wantedIn = round
+            entries.values[index].lastNeededRound = round
             if isForWrite { entries.values[index].isForWrite = true }
-            return entries.values[index].round <= closedRound
+            return entries.values[index].round <= lastClosedRound
         }
         if written == nil {
-            guard unsent.count < VersionClaim.maximumKeys else { return false }
-            unsent.append(key)
+            guard unsentKeys.count < VersionClaim.maximumKeys else { return false }
+            unsentKeys.append(key)
         }
         entries[key] = Entry(
-            version: written, round: written == nil ? round : 0, wantedIn: round, isForWrite: isForWrite)
+            version: written, round: written == nil ? round : 0, lastNeededRound: round, isForWrite: isForWrite)
         return written != nil
     }
 
     /// Returns the claim to send with this round, and records it as sent. Returns `nil` if no key needs a claim.
-    mutating func send(in round: UInt64, store: some ReplicaStore) -> VersionClaim? {
-        guard !unsent.isEmpty else { return nil }
-        let keys = unsent
-        unsent = []
-        open.append(Sent(round: round, keys: keys))
+    mutating func takeClaim(in round: UInt64, store: some ReplicaStore) -> VersionClaim? {
+        guard !unsentKeys.isEmpty else { return nil }
+        let keys = unsentKeys
+        unsentKeys = []
+        openClaims.append(SentClaim(round: round, keys: keys))
         return VersionClaim(keys, store: store) { key, version in
             guard let index = entries.index(forKey: key), entries.values[index].round == round else { return }
             entries.values[index].version = version
@@ -92,44 +92,46 @@ struct VersionClaims: Sendable {
     }
 
     mutating func confirm(_ round: UInt64) {
-        if let index = open.firstIndex(where: { $0.round == round }) { open[index].isConfirmed = true }
+        if let index = openClaims.firstIndex(where: { $0.round == round }) { openClaims[index].isConfirmed = true }
     }
 
     /// Stops waiting for the claims that are confirmed or whose round is at most `abandoned`, in the order of their
     /// rounds. The unconfirmed claims among them are dropped, so their keys are attested locally.
-    mutating func close(abandoningUpTo abandoned: UInt64) {
+    mutating func closeRounds(abandoningUpTo abandoned: UInt64) {
         var closed = 0
-        for claim in open {
+        for claim in openClaims {
             guard claim.isConfirmed || claim.round <= abandoned else { break }
             if !claim.isConfirmed {
                 for key in claim.keys where entries[key]?.round == claim.round { entries[key] = nil }
             }
-            closedRound = claim.round
+            lastClosedRound = claim.round
             closed += 1
         }
-        open.removeFirst(closed)
+        openClaims.removeFirst(closed)
     }
 
-    mutating func wrote(_ key: Key, _ version: Version?) {
+    mutating func recordWrite(_ key: Key, _ version: Version?) {
         guard !entries.isEmpty, let index = entries.index(forKey: key) else { return }
         entries.values[index].version = version
         entries.values[index].round = 0
     }
 
-    func verifies(_ key: Key, is version: Version?) -> Bool {
-        entries[key].map { $0.round <= closedRound && $0.version == version } ?? false
+    func isVerified(_ key: Key, version: Version?) -> Bool {
+        entries[key].map { $0.round <= lastClosedRound && $0.version == version } ?? false
     }
 
     /// Whether a write waits for the key's claim. Later writes of the key must not overtake that write.
     func delaysWrites(of key: Key) -> Bool {
-        !entries.isEmpty && entries[key].map { $0.isForWrite && $0.round > closedRound } ?? false
+        !entries.isEmpty && entries[key].map { $0.isForWrite && $0.round > lastClosedRound } ?? false
     }
 
     /// Forgets the keys that no operation has needed since `round`.
     mutating func forget(before round: UInt64) {
         // Reserve capacity, because about as many keys will be claimed again before the next call.
         var kept = [Key: Entry](minimumCapacity: min(entries.count, 128))
-        for (key, entry) in entries where entry.wantedIn >= round || entry.round > closedRound { kept[key] = entry }
+        for (key, entry) in entries where entry.lastNeededRound >= round || entry.round > lastClosedRound {
+            kept[key] = entry
+        }
         entries = kept
     }
 }

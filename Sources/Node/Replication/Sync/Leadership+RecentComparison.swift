@@ -4,21 +4,21 @@ import KVProtocols
 /// at the time of its promise. Since then, only this leader has changed anything, and the leader's changes are either
 /// known to be chosen or in flight. Buckets whose differences remain unexplained are walked: compared key by key.
 extension Leadership {
-    mutating func compareRecent(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+    mutating func compareRecentChanges(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let sync, case let others = sync.participants & ~ownBit, others != 0,
-            let me = replica.electorate.index(of: replica.me),
-            let own = replica.recentVersions(buckets: sync.buckets, keys: [], asOf: ballot, store: turn.store)
+            let localIndex = replica.electorate.index(of: replica.localNode),
+            let localVersions = replica.recentVersions(buckets: sync.buckets, keys: [], asOf: ballot, store: turn.store)
         else { return beginWalk(sync?.buckets ?? 0, of: &replica, in: &turn) }
-        self.sync?.comparison = RecentComparison(own, by: me, others: others)
+        self.sync?.comparison = RecentComparison(localVersions, by: localIndex, others: others)
         requestRecentVersions(of: &replica, in: &turn)
     }
 
     func requestRecentVersions(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let sync, let comparison = sync.comparison else { return }
         for (index, node) in replica.electorate.nodes.enumerated()
-        where comparison.waiting & Electorate.bit(at: index) != 0 {
+        where comparison.awaitedParticipants & Electorate.bit(at: index) != 0 {
             let outgoingRequest = Message.recentVersions(
-                round: sync.round, buckets: comparison.listed == nil ? sync.buckets : 0, asPromised: true,
+                round: sync.round, buckets: comparison.listedKeys == nil ? sync.buckets : 0, asPromised: true,
                 keys: comparison.requestedKeys[index] ?? [])
             replica.send(outgoingRequest, to: node, in: &turn)
         }
@@ -26,22 +26,24 @@ extension Leadership {
 
     /// Handles a participant's recent versions. `response` is `nil` if the participant has restarted, or has had so
     /// many changes since its promise that it can no longer report them.
-    mutating func recentVersionsFound(
+    mutating func handleRecentVersions(
         _ response: RecentVersions?, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        guard let sync, var comparison = sync.comparison, comparison.waiting & Electorate.bit(at: index) != 0 else {
+        guard let sync, var comparison = sync.comparison,
+            comparison.awaitedParticipants & Electorate.bit(at: index) != 0
+        else {
             return
         }
-        guard let response, comparison.take(response, by: index) else {
+        guard let response, comparison.recordResponse(response, by: index) else {
             return beginWalk(sync.buckets, of: &replica, in: &turn)
         }
         self.sync?.comparison = comparison
-        guard comparison.waiting == 0 else { return }
-        if comparison.listed == nil {
+        guard comparison.awaitedParticipants == 0 else { return }
+        if comparison.listedKeys == nil {
             requestRemainingVersions(comparison, of: &replica, in: &turn)
         } else {
-            subtract(comparison, of: &replica, in: &turn)
+            finishRecentComparison(comparison, of: &replica, in: &turn)
         }
     }
 
@@ -52,13 +54,17 @@ extension Leadership {
     ) {
         var comparison = comparison
         comparison.beginSecondRound()
-        if let me = replica.electorate.index(of: replica.me), let missing = comparison.requestedKeys[me] {
-            let own = replica.recentVersions(buckets: 0, keys: missing, asOf: ballot, store: turn.store)
-            guard let own, comparison.take(own, by: me) else {
+        if let localIndex = replica.electorate.index(of: replica.localNode),
+            let missing = comparison.requestedKeys[localIndex]
+        {
+            let localVersions = replica.recentVersions(buckets: 0, keys: missing, asOf: ballot, store: turn.store)
+            guard let localVersions, comparison.recordResponse(localVersions, by: localIndex) else {
                 return beginWalk(sync?.buckets ?? 0, of: &replica, in: &turn)
             }
         }
-        guard comparison.waiting != 0 else { return subtract(comparison, of: &replica, in: &turn) }
+        guard comparison.awaitedParticipants != 0 else {
+            return finishRecentComparison(comparison, of: &replica, in: &turn)
+        }
         sync?.round = replica.newWalkRound()
         sync?.sentAt = turn.now
         sync?.comparison = comparison
@@ -67,30 +73,30 @@ extension Leadership {
 
     /// Subtracts the recently changed keys from the digests, once every participant's version of each key is known.
     /// Buckets in which the digests still differ afterwards are walked.
-    private mutating func subtract(
+    private mutating func finishRecentComparison(
         _ comparison: RecentComparison, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard let sync else { return }
-        let (listed, differing) = comparison.subtract(in: sync.buckets, seed: turn.store.digestSeed)
+        let (listed, differing) = comparison.subtractListedKeys(in: sync.buckets, seed: turn.store.digestSeed)
         self.sync?.comparison = nil
-        self.sync?.listed = listed.reversed()
-        self.sync?.walking = sync.buckets & differing
-        compareListed(of: &replica, in: &turn)
+        self.sync?.keysToResolve = listed.reversed()
+        self.sync?.bucketsToWalk = sync.buckets & differing
+        resolveRecentKeys(of: &replica, in: &turn)
     }
 
     /// Resolves the recently changed keys, at most `MachineSettings.syncWindow` at a time, and then walks the remaining
     /// buckets.
-    mutating func compareListed(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        guard let walking = sync?.walking, sync?.isWalking == false, sync?.comparison == nil else { return }
+    mutating func resolveRecentKeys(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+        guard let bucketsToWalk = sync?.bucketsToWalk, sync?.isWalking == false, sync?.comparison == nil else { return }
         self.sync?.isComparing = true
-        while let unsettled = self.sync?.unsettled.count, unsettled < replica.settings.syncWindow,
-            let next = self.sync?.listed.popLast()
+        while let unresolvedCount = self.sync?.unresolvedKeys.count, unresolvedCount < replica.settings.syncWindow,
+            let next = self.sync?.keysToResolve.popLast()
         {
-            compare(next, of: &replica, in: &turn)
+            resolveKey(next, of: &replica, in: &turn)
         }
         self.sync?.isComparing = false
-        guard self.sync?.listed.isEmpty == true else { return }
-        beginWalk(walking, of: &replica, in: &turn)
-        completeIfSettled(of: &replica, in: &turn)
+        guard self.sync?.keysToResolve.isEmpty == true else { return }
+        beginWalk(bucketsToWalk, of: &replica, in: &turn)
+        completeSyncIfResolved(of: &replica, in: &turn)
     }
 }

@@ -4,12 +4,12 @@ import KVProtocols
 /// time. `Repair` holds the progress.
 extension Leadership {
     mutating func tickRepair(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        guard isComplete, closing == nil else { return }
+        guard knowsAllKeys, plannedStepDown == nil else { return }
         if repair == nil, replica.mayBeginRepair { startRepair(of: &replica, in: &turn) }
-        if let repair, turn.now >= repair.sentAt + replica.settings.resendTimeout(bytes: repair.bytes) {
+        if let repair, turn.now >= repair.sentAt + replica.settings.resendTimeout(bytes: repair.unacknowledgedBytes) {
             self.repair?.sentAt = turn.now
             if repair.requestedKeys != nil || repair.requestedRound == repair.round {
-                sendRequest(of: &replica, in: &turn)
+                sendRepairRequest(of: &replica, in: &turn)
             }
             resendPages(repair, of: &replica, in: &turn)
         }
@@ -23,20 +23,20 @@ extension Leadership {
     private mutating func resendPages(
         _ repair: Repair, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
-        guard !repair.pages.isEmpty else { return }
+        guard !repair.unacknowledgedPages.isEmpty else { return }
         let member = Electorate.bit(at: repair.member)
         var round = ResendRound(peers, among: member, now: turn.now)
-        for page in repair.pages {
-            guard round.open != 0 else { break }
+        for page in repair.unacknowledgedPages {
+            guard round.membersWithBudget != 0 else { break }
             var records: [KeyRecord] = []
             for entry in page.entries {
                 if case .found(let record) = turn.store.record(of: entry.key), record.version == entry.version {
                     records.append(KeyRecord(key: entry.key, record: record))
                 } else {
-                    self.repair?.listed.append(RecentVersions.Entry(key: entry.key, version: nil))
+                    self.repair?.differingKeys.append(RecentVersions.Entry(key: entry.key, version: nil))
                 }
             }
-            self.repair?.replace(page.round, by: records)
+            self.repair?.replacePage(page.round, with: records)
             guard !records.isEmpty else { continue }
             replica.send(
                 .copyAll(round: page.round, records), to: replica.electorate.nodes[repair.member], in: &turn)
@@ -49,38 +49,38 @@ extension Leadership {
         let reachable = replica.reachable & ~ownBit
         let member = peers.indices.first { index in
             peers[index].hasPromised && peers[index].lackingBuckets != 0 && reachable & Electorate.bit(at: index) != 0
-                && turn.now >= peers[index].repairableAt
+                && turn.now >= peers[index].repairAllowedAt
         }
         guard let member else { return }
-        let (buckets, isNew) = (peers[member].lackingBuckets, peers[member].isNew)
+        let (buckets, startedEmpty) = (peers[member].lackingBuckets, peers[member].startedEmpty)
         peers[member].lackingBuckets = 0
-        peers[member].isNew = false
+        peers[member].startedEmpty = false
         turn.output.statusChanged = true
-        if isNew {
+        if startedEmpty {
             // Recent changes would not help with an empty member, and are slow to search. Instead, the repair walks
             // through all of this node's keys.
             repair = Repair(member: member, emptyIn: buckets, round: replica.newWalkRound(), sentAt: turn.now)
         } else {
             // Mark this moment in the recent changes, so that this node's versions as of the request remain available
             // even if it writes before the response arrives.
-            replica.markPromise(store: turn.store)
-            let requestedKeys = replica.recent.list(buckets: buckets, atMark: true).map(\.key)
+            replica.recordDigestAtPromise(store: turn.store)
+            let requestedKeys = replica.recentChanges.list(buckets: buckets, atMark: true).map(\.key)
             repair = Repair(
                 member: member, buckets: buckets, requestedKeys: requestedKeys, round: replica.newWalkRound(),
                 sentAt: turn.now)
         }
-        sendRequest(of: &replica, in: &turn)
+        sendRepairRequest(of: &replica, in: &turn)
     }
 
     /// Sends the next request to the member, or repeats the current one.
-    private mutating func sendRequest(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+    private mutating func sendRepairRequest(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let repair else { return }
         let outgoingRequest: Message
         if let keys = repair.requestedKeys {
             outgoingRequest = .recentVersions(
                 round: repair.round, buckets: repair.buckets, asPromised: false, keys: keys)
         } else {
-            outgoingRequest = .walk(round: repair.round, buckets: repair.walking, after: repair.after)
+            outgoingRequest = .walk(round: repair.round, buckets: repair.bucketsToWalk, after: repair.walkPosition)
             self.repair?.requestedRound = repair.round
         }
         replica.send(outgoingRequest, to: replica.electorate.nodes[repair.member], in: &turn)
@@ -92,7 +92,7 @@ extension Leadership {
     ///
     /// Each write that this node has made since the request is either among those versions or has not reached the
     /// member. The comparison uses this node's versions as of the request.
-    mutating func repairVersionsFound(
+    mutating func handleRepairVersions(
         _ round: UInt64, _ theirs: RecentVersions?, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
@@ -101,7 +101,7 @@ extension Leadership {
         }
         self.repair?.requestedKeys = nil
         self.repair?.lastProgressAt = turn.now
-        self.repair?.walking = repair.buckets
+        self.repair?.bucketsToWalk = repair.buckets
         if let theirs, case let keys = theirs.entries.map(\.key), Set(keys).isSuperset(of: requestedKeys),
             let ours = replica.recentVersions(buckets: 0, keys: keys, asOf: ballot, store: turn.store)
         {
@@ -110,94 +110,99 @@ extension Leadership {
         continueRepair(of: &replica, in: &turn)
     }
 
-    mutating func walkedForRepair(
+    mutating func handleRepairPage(
         _ round: UInt64, _ theirs: WalkPage, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        guard let repair, repair.round == round, repair.member == index, !repair.isWalked, repair.requestedKeys == nil,
-            repair.listed.isEmpty
+        guard let repair, repair.round == round, repair.member == index, !repair.isWalkFinished,
+            repair.requestedKeys == nil,
+            repair.differingKeys.isEmpty
         else { return }
         self.repair?.sentAt = turn.now
         self.repair?.lastProgressAt = turn.now
-        comparePage(theirs, of: &replica, in: &turn)
+        compareRepairPage(theirs, of: &replica, in: &turn)
         continueRepair(of: &replica, in: &turn)
     }
 
     /// Records the keys in which this node's next page differs from the member's. They are repaired as fast as
     /// `Repair.Window` allows. Records written during the repair reach the member as ordinary proposals.
-    private mutating func comparePage(
+    private mutating func compareRepairPage(
         _ theirs: WalkPage, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard let repair,
             case .intact(let ours) = replica.integrity.walk(
-                buckets: repair.walking, after: repair.after, store: turn.store)
+                buckets: repair.bucketsToWalk, after: repair.walkPosition, store: turn.store)
         else { return }
         self.repair?.compare(ours, theirs, round: replica.newWalkRound())
     }
 
     /// Handles the acknowledgement of a page of copies by the member under repair. Returns the page's entries if it was
     /// still outstanding.
-    mutating func repaired(_ round: UInt64, by index: Int, now: UInt64) -> [WalkPage.Entry]? {
-        guard repair?.member == index, let position = repair?.pages.firstIndex(where: { $0.round == round }) else {
+    mutating func acknowledgeCopies(_ round: UInt64, by index: Int, now: UInt64) -> [WalkPage.Entry]? {
+        guard repair?.member == index,
+            let position = repair?.unacknowledgedPages.firstIndex(where: { $0.round == round })
+        else {
             return nil
         }
         // The member is making progress, so its unacknowledged copies are in flight and need not be resent yet.
         repair?.sentAt = now
         repair?.lastProgressAt = now
-        return repair?.pages.remove(at: position).entries
+        return repair?.unacknowledgedPages.remove(at: position).entries
     }
 
     // MARK: - Copying
 
     mutating func continueRepair(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let window = Repair.Window(replica.settings, hasNoClientLoad: replica.hasNoClientLoad)
-        guard repair?.isHalfEmpty(window) == true else { return }
-        repairListed(window, of: &replica, in: &turn)
-        guard let repair, repair.requestedKeys == nil, repair.listed.isEmpty else { return }
-        if !repair.isWalked, repair.walking != 0 {
-            if repair.isExhausted, !repair.pages.isEmpty {
-                comparePage(WalkPage(entries: [], next: nil), of: &replica, in: &turn)
-                repairListed(window, of: &replica, in: &turn)
+        guard repair?.hasHalfOfWindowFree(window) == true else { return }
+        repairDifferingKeys(window, of: &replica, in: &turn)
+        guard let repair, repair.requestedKeys == nil, repair.differingKeys.isEmpty else { return }
+        if !repair.isWalkFinished, repair.bucketsToWalk != 0 {
+            if repair.memberHasNoMoreKeys, !repair.unacknowledgedPages.isEmpty {
+                compareRepairPage(WalkPage(entries: [], next: nil), of: &replica, in: &turn)
+                repairDifferingKeys(window, of: &replica, in: &turn)
             } else if repair.requestedRound != repair.round {
                 // The next page is requested even if nothing differs. Comparing one page per response leaves time for
                 // other work.
-                sendRequest(of: &replica, in: &turn)
+                sendRepairRequest(of: &replica, in: &turn)
             }
-        } else if repair.pages.isEmpty {
+        } else if repair.unacknowledgedPages.isEmpty {
             self.repair = nil
             turn.output.statusChanged = true
         }
     }
 
     /// Repairs the keys that are known to differ, until the window of unacknowledged copies is more than half full.
-    private mutating func repairListed(
+    private mutating func repairDifferingKeys(
         _ window: Repair.Window, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard let member = repair?.member else { return }
-        var proposed = 0
-        var isFetching = false
-        while !isFetching, repair?.isHalfEmpty(window) == true, repair?.listed.isEmpty == false,
-            proposed <= window.bytes
+        var proposedBytes = 0
+        var isPostponed = false
+        while !isPostponed, repair?.hasHalfOfWindowFree(window) == true, repair?.differingKeys.isEmpty == false,
+            proposedBytes <= window.maximumBytes
         {
             var page = Repair.Page(round: replica.newWalkRound())
             var records: [KeyRecord] = []
-            while !isFetching, !page.isFull(window), proposed <= window.bytes, let entry = repair?.listed.popLast() {
-                switch repairKey(entry.key, their: entry.version, of: &replica, in: &turn) {
+            while !isPostponed, !page.isFull(window), proposedBytes <= window.maximumBytes,
+                let entry = repair?.differingKeys.popLast()
+            {
+                switch repairKey(entry.key, memberVersion: entry.version, of: &replica, in: &turn) {
                 case .copy(let record):
                     page.append(entry.key, record)
                     records.append(KeyRecord(key: entry.key, record: record))
-                case .proposed(let bytes): proposed += bytes
-                case .nothing: break
-                case .fetching:
-                    isFetching = true
-                    for next in repair?.listed.suffix(31).reversed() ?? [] {
+                case .proposed(let bytes): proposedBytes += bytes
+                case .noAction: break
+                case .postponed:
+                    isPostponed = true
+                    for next in repair?.differingKeys.suffix(31).reversed() ?? [] {
                         _ = turn.store.prefetch(next.key, value: true)
                     }
-                    repair?.listed.append(entry)
+                    repair?.differingKeys.append(entry)
                 }
             }
             guard !records.isEmpty else { continue }
-            repair?.pages.append(page)
+            repair?.unacknowledgedPages.append(page)
             replica.send(.copyAll(round: page.round, records), to: replica.electorate.nodes[member], in: &turn)
         }
     }
@@ -211,46 +216,50 @@ extension Leadership {
         case proposed(bytes: Int)
         /// The key must be examined later, because a slow read has to finish first, or because this turn of the event
         /// loop has no time left.
-        case fetching
-        case nothing
+        case postponed
+        case noAction
     }
 
     /// Decides how to repair one key. The caller sends any record that the member lacks.
     private mutating func repairKey(
-        _ key: Key, their: Version?, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
+        _ key: Key, memberVersion: Version?, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) -> KeyRepair {
-        guard let member = repair?.member, !proposals.isInFlight(key) else { return .nothing }
+        guard let member = repair?.member, !proposals.isInFlight(key) else { return .noAction }
         guard !isLocked(key) else {
-            markMayLack(key, of: Electorate.bit(at: member))
-            return .nothing
+            markPossiblyMissing(key, on: Electorate.bit(at: member))
+            return .noAction
         }
-        guard turn.store.prefetch(key, value: true) else { return .fetching }
+        guard turn.store.prefetch(key, value: true) else { return .postponed }
         // This record may be copied without checking it against the digest, because it replaces only older records and
         // cannot resurrect a purged key.
-        if case .found(let own) = turn.store.record(of: key), own.version > max(their ?? .zero, purgedUpTo) {
-            return .copy(own)
+        if case .found(let unattested) = turn.store.record(of: key),
+            unattested.version > max(memberVersion ?? .zero, purgedUpTo)
+        {
+            return .copy(unattested)
         }
         // Attesting each key can cost a scan of its range, because the write of the previous key invalidates the cached
         // page.
-        guard turn.store.hasTimeInTurn else { return .fetching }
+        guard turn.store.hasTimeInTurn else { return .postponed }
         let own: Record?
         switch replica.attestedRecord(of: key, store: turn.store) {
         case .found(let record): own = record
         case .absent: own = nil
-        case .unreadable where turn.store.isPrefetching: return .fetching
+        case .unreadable where turn.store.isPrefetching: return .postponed
         case .unreadable:
-            markMayLack(key, of: Electorate.bit(at: member))
-            return .nothing
+            markPossiblyMissing(key, on: Electorate.bit(at: member))
+            return .noAction
         case .corrupt:
-            foundCorrupt(key, of: &replica, in: &turn)
-            markMayLack(key, of: Electorate.bit(at: member))
-            return .nothing
+            handleCorruptRecord(key, of: &replica, in: &turn)
+            markPossiblyMissing(key, on: Electorate.bit(at: member))
+            return .noAction
         }
-        if let own, own.version > their ?? .zero { return .copy(own) }
+        if let own, own.version > memberVersion ?? .zero { return .copy(own) }
         // The key must be overwritten if the member has a record and the leader has none, or an older one. There are
         // three causes: the member's record was not chosen, a `purge` message to the member was lost, or the member's
         // record is corrupt and the leader has none.
-        guard own == nil ? their != nil : their ?? .zero > own?.version ?? .zero else { return .nothing }
+        guard own == nil ? memberVersion != nil : memberVersion ?? .zero > own?.version ?? .zero else {
+            return .noAction
+        }
         let value = own == nil ? turn.store.valueOfAbsentKey : own?.value
         propose(key, value: value, expiresAt: own?.expiresAt ?? 0, of: &replica, in: &turn)
         return .proposed(bytes: own?.value?.count ?? 0)
@@ -260,15 +269,15 @@ extension Leadership {
 
     /// Periodically requests the other members' digests, when nothing is in flight that could make them differ.
     private mutating func compareDigests(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        guard isQuiet, turn.now >= comparedAt + 16 * replica.settings.electionTimeout else { return }
-        comparedAt = turn.now
+        guard isIdle, turn.now >= digestsComparedAt + 16 * replica.settings.electionTimeout else { return }
+        digestsComparedAt = turn.now
         replica.sendToOthers(.digest(round: proposals.next), in: &turn)
     }
 
-    private var isQuiet: Bool { proposals.retained.isEmpty && copies.isEmpty && repair == nil && isComplete }
+    private var isIdle: Bool { proposals.retained.isEmpty && copies.isEmpty && repair == nil && knowsAllKeys }
 
-    mutating func digested(_ round: UInt64, _ digest: PartitionDigest, by index: Int, store: some ReplicaStore) {
-        guard isQuiet, proposals.next == round, peers[index].hasPromised else { return }
+    mutating func handleDigest(_ round: UInt64, _ digest: PartitionDigest, by index: Int, store: some ReplicaStore) {
+        guard isIdle, proposals.next == round, peers[index].hasPromised else { return }
         peers[index].lackingBuckets |= store.digest.differing(from: digest)
     }
 }

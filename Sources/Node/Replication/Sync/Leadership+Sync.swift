@@ -5,7 +5,7 @@ extension Leadership {
     /// Starts the sync once enough members have promised to prove a record chosen. Waits briefly for the promises of
     /// the other reachable members. If enough of the members' digests match, no sync is needed.
     mutating func startSyncIfPossible(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        guard !isComplete, sync == nil else { return }
+        guard !knowsAllKeys, sync == nil else { return }
         var promised: Electorate.Set = 0
         for (index, peer) in peers.enumerated() where peer.hasPromised { promised |= Electorate.bit(at: index) }
         let reachable = replica.reachable
@@ -13,24 +13,24 @@ extension Leadership {
         guard replica.electorate.isReadQuorum(participants), replica.electorate.isWriteQuorum(participants) else {
             return
         }
-        let buckets = disputed(participants, replica.electorate)
-        guard buckets != 0 else { return complete(of: &replica, in: &turn) }
+        let buckets = disputedBuckets(participants, replica.electorate)
+        guard buckets != 0 else { return completeSync(of: &replica, in: &turn) }
         // It is worth waiting briefly for a member's promise, because the member then needs no repair afterwards.
-        guard participants == reachable || turn.now >= since + replica.settings.heartbeatInterval else { return }
+        guard participants == reachable || turn.now >= electedAt + replica.settings.heartbeatInterval else { return }
         for index in peers.indices where participants & Electorate.bit(at: index) != 0 {
             // The sync updates the participants in these buckets. Any record that a participant still lacks afterwards
             // is marked again during the sync.
             peers[index].lackingBuckets &= ~buckets
-            if peers[index].lackingBuckets == 0 { peers[index].isNew = false }
+            if peers[index].lackingBuckets == 0 { peers[index].startedEmpty = false }
         }
         sync = Sync(participants, buckets: buckets, round: replica.newWalkRound(), now: turn.now)
-        compareRecent(of: &replica, in: &turn)
+        compareRecentChanges(of: &replica, in: &turn)
     }
 
     /// A bit mask of the buckets that need a sync, because the members whose digests match this node's do not form both
     /// a read and a write quorum of every set. In all other buckets, this node has exactly the chosen records, and
     /// members that differ are repaired afterwards.
-    private func disputed(_ participants: Electorate.Set, _ electorate: Electorate) -> UInt64 {
+    private func disputedBuckets(_ participants: Electorate.Set, _ electorate: Electorate) -> UInt64 {
         let lacking = peers.reduce(0) { $0 | $1.lackingBuckets }
         var disputed: UInt64 = 0
         for bucket in 0..<UInt64(PartitionDigest.bucketCount) where lacking & (1 << bucket) != 0 {
@@ -54,18 +54,19 @@ extension Leadership {
 
     /// Handles a member that abstains from a walk, because its records in the requested page are corrupt. The walk
     /// continues without that member if the remaining members are enough.
-    mutating func abstained(_ index: Int, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+    mutating func handleAbstention(_ index: Int, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>)
+    {
         abandonRepair(of: index)
-        peers[index].repairableAt = turn.now + 4 * replica.settings.electionTimeout
+        peers[index].repairAllowedAt = turn.now + 4 * replica.settings.electionTimeout
         let member = Electorate.bit(at: index)
-        guard let sync, sync.isWalking, !sync.isWalked, sync.participants & member != 0 else { return }
+        guard let sync, sync.isWalking, !sync.isWalkFinished, sync.participants & member != 0 else { return }
         let outside = replica.reachable & ~sync.participants
         if peers.indices.contains(where: { peers[$0].hasPromised && outside & Electorate.bit(at: $0) != 0 }) {
             return restart(sync, of: &replica, in: &turn)
         }
-        peers[index].lackingBuckets |= sync.walking
+        peers[index].lackingBuckets |= sync.bucketsToWalk
         self.sync?.abstaining |= member
-        comparePages(of: &replica, in: &turn)
+        compareSyncPages(of: &replica, in: &turn)
     }
 
     private mutating func abandonRepair(of member: Int) {
@@ -84,11 +85,11 @@ extension Leadership {
     }
 
     /// Handles a promise that arrives after this node was elected.
-    mutating func promised(
+    mutating func handleLatePromise(
         _ digest: PartitionDigest, by index: Int, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard !peers[index].hasPromised else { return }
-        peers[index].promised(digest, differing: digestAtElection.differing(from: digest))
+        peers[index].recordPromise(digest, differing: digestAtElection.differing(from: digest))
         startSyncIfPossible(of: &replica, in: &turn)
     }
 
@@ -106,15 +107,15 @@ extension Leadership {
         among members: Electorate.Set = .max, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard let sync else { return }
-        let outgoingRequest = Message.walk(round: sync.round, buckets: sync.walking, after: sync.after)
+        let outgoingRequest = Message.walk(round: sync.round, buckets: sync.bucketsToWalk, after: sync.walkPosition)
         for (index, node) in replica.electorate.nodes.enumerated()
         where sync.participants & members & Electorate.bit(at: index) != 0 && sync.pages[index] == nil {
-            if node == replica.me {
-                guard sync.ownRound != sync.round,
+            if node == replica.localNode {
+                guard sync.localPageRound != sync.round,
                     case .intact(let page) = replica.integrity.walk(
-                        buckets: sync.walking, after: sync.after, store: turn.store)
+                        buckets: sync.bucketsToWalk, after: sync.walkPosition, store: turn.store)
                 else { continue }
-                self.sync?.ownRound = sync.round
+                self.sync?.localPageRound = sync.round
                 turn.sendWhenDurable(.walked(round: sync.round, page), to: node, replica.header)
             } else {
                 replica.send(outgoingRequest, to: node, in: &turn)
@@ -123,73 +124,76 @@ extension Leadership {
     }
 
     /// Handles a participant's page of versions.
-    mutating func walked(
+    mutating func handleSyncPage(
         _ page: WalkPage, by index: Int, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
-        guard let sync, sync.isWalking, !sync.isWalked, sync.participants & Electorate.bit(at: index) != 0 else {
+        guard let sync, sync.isWalking, !sync.isWalkFinished, sync.participants & Electorate.bit(at: index) != 0 else {
             return
         }
         self.sync?.pages[index] = page
-        comparePages(of: &replica, in: &turn)
+        compareSyncPages(of: &replica, in: &turn)
     }
 
     /// Once every page has arrived, compares the versions in the key range that all pages cover, resolves the keys that
     /// differ and requests the next pages.
-    private mutating func comparePages(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+    private mutating func compareSyncPages(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let window = replica.settings.syncWindow
-        guard let unsettled = sync?.unsettled.count, unsettled < window,
+        guard let unresolvedCount = sync?.unresolvedKeys.count, unresolvedCount < window,
             let pages = sync?.takePages(replica.electorate, leader: ownBit, peers: peers)
         else { return }
-        var horizon = pages.horizon
+        var comparedUpTo = pages.horizon
         for listed in pages.listed {
-            compare(listed, of: &replica, in: &turn)
-            if let unsettled = sync?.unsettled.count, unsettled >= window {
+            resolveKey(listed, of: &replica, in: &turn)
+            if let count = sync?.unresolvedKeys.count, count >= window {
                 // Too many keys are being resolved. The keys after this one are requested again later.
-                horizon = listed.key
+                comparedUpTo = listed.key
                 break
             }
         }
         guard sync != nil else { return }
-        sync?.after = horizon
-        sync?.isWalked = horizon == nil
+        sync?.walkPosition = comparedUpTo
+        sync?.isWalkFinished = comparedUpTo == nil
         sync?.round = replica.newWalkRound()
         sync?.sentAt = turn.now
-        if horizon != nil { requestPages(of: &replica, in: &turn) }
-        completeIfSettled(of: &replica, in: &turn)
+        if comparedUpTo != nil { requestPages(of: &replica, in: &turn) }
+        completeSyncIfResolved(of: &replica, in: &turn)
     }
 
     /// Resolves one key: determines its chosen record by applying rule 3 to the versions that the participants
     /// reported. The value comes from this node's store if the store has the newest version, and otherwise from a
     /// query.
-    mutating func compare(
-        _ listed: Sync.Listed, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
+    mutating func resolveKey(
+        _ listed: Sync.KeyVersions, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
-        let (key, held) = (listed.key, listed.held)
-        learn(key, held: held, of: &replica)
-        guard let participants = sync?.participants, let best = held.map(\.1).max(), !knownKeys.contains(key) else {
+        let (key, versions) = (listed.key, listed.versions)
+        recordMissedChanges(key, memberVersions: versions, of: &replica)
+        guard let participants = sync?.participants, let newestVersion = versions.map(\.1).max(),
+            !knownKeys.contains(key)
+        else {
             return
         }
         if proposals.isInFlight(key) || isLocked(key) {
-            sync?.unsettled.insert(key)
+            sync?.unresolvedKeys.insert(key)
             return
         }
         // A corrupt record is neither present nor absent, so only members with an intact record decide.
-        guard !held.contains(where: { $0.1 == .zero }) else {
-            sync?.unsettled.insert(key)
+        guard !versions.contains(where: { $0.1 == .zero }) else {
+            sync?.unresolvedKeys.insert(key)
             return query(key, of: &replica, in: &turn)
         }
         var holders: Electorate.Set = 0
-        for (index, version) in held where version == best { holders |= Electorate.bit(at: index) }
+        for (index, version) in versions where version == newestVersion { holders |= Electorate.bit(at: index) }
         guard participants & ~holders != 0 else { return }  // all participants have the same version, which is enough
         if holders & ownBit != 0, replica.electorate.isWriteQuorum(holders) {
             // The record is chosen and stored here, so the key is known without a read. Members that lack the record
             // are repaired afterwards.
-            return markMayLack(key, of: replica.electorate.everyone & ~holders)
+            return markPossiblyMissing(key, on: replica.electorate.allNodes & ~holders)
         }
-        sync?.unsettled.insert(key)
-        if turn.store.prefetch(key, value: true), case .found(let own) = turn.store.record(of: key), own.version == best
+        sync?.unresolvedKeys.insert(key)
+        if turn.store.prefetch(key, value: true), case .found(let localRecord) = turn.store.record(of: key),
+            localRecord.version == newestVersion
         {
-            settle(key, own, holders: holders, of: &replica, in: &turn)
+            resolveKey(key, localRecord, holders: holders, of: &replica, in: &turn)
         } else {
             query(key, of: &replica, in: &turn)
         }
@@ -197,39 +201,40 @@ extension Leadership {
 
     // MARK: - Completing the sync
 
-    mutating func settledInSync(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        guard sync != nil, sync?.unsettled.remove(key) != nil, sync?.isComparing == false else { return }
-        compareListed(of: &replica, in: &turn)
-        comparePages(of: &replica, in: &turn)
-        completeIfSettled(of: &replica, in: &turn)
+    mutating func keyResolvedInSync(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>)
+    {
+        guard sync != nil, sync?.unresolvedKeys.remove(key) != nil, sync?.isComparing == false else { return }
+        resolveRecentKeys(of: &replica, in: &turn)
+        compareSyncPages(of: &replica, in: &turn)
+        completeSyncIfResolved(of: &replica, in: &turn)
     }
 
-    mutating func completeIfSettled(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        guard let sync, sync.isWalked, !sync.isComparing, sync.unsettled.isEmpty else { return }
+    mutating func completeSyncIfResolved(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+        guard let sync, sync.isWalkFinished, !sync.isComparing, sync.unresolvedKeys.isEmpty else { return }
         self.sync = nil
-        // The participants now have the same records, except where `markMayLack` recorded a difference.
-        complete(of: &replica, in: &turn)
+        // The participants now have the same records, except where `markPossiblyMissing` recorded a difference.
+        completeSync(of: &replica, in: &turn)
     }
 
-    private mutating func complete(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        guard !isComplete else { return }
-        knownKeys.complete()
-        replica.recent.complete()
+    private mutating func completeSync(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+        guard !knowsAllKeys else { return }
+        knownKeys.markComplete()
+        replica.recentChanges.recordSyncCompleted()
         turn.output.statusChanged = true
-        releaseReads(in: &turn)
+        respondToCommittedReads(in: &turn)
     }
 
     mutating func tickSync(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let sync else { return }
-        let isDue = turn.now >= sync.sentAt + replica.settings.retransmit
-        if !sync.isWalked, isDue {
+        let isResendDue = turn.now >= sync.sentAt + replica.settings.retransmit
+        if !sync.isWalkFinished, isResendDue {
             self.sync?.sentAt = turn.now
             requestRecentVersions(of: &replica, in: &turn)
             if sync.isWalking { requestPages(of: &replica, in: &turn) }
         }
-        guard isDue || sync.isWalked else { return }
+        guard isResendDue || sync.isWalkFinished else { return }
         // If resolving a key was abandoned, after a rejected write or a lost query, the key is queried again.
-        for key in sync.unsettled.sorted().prefix(replica.settings.syncWindow)
+        for key in sync.unresolvedKeys.sorted().prefix(replica.settings.syncWindow)
         where !proposals.isInFlight(key) && copies[key] == nil && !isLocked(key) {
             query(key, of: &replica, in: &turn)
         }

@@ -20,33 +20,33 @@ struct RecentChanges: Sendable {
     }
 
     /// The average key length that the list is sized for. With longer keys, it holds fewer changes.
-    private static let keyBytes = 64
+    private static let averageKeyBytes = 64
 
     /// The minimum number of latest changes for which a key's newest version is remembered, regardless of the capacity.
     /// With these versions, a member can keep a delayed message from replacing a newer record even if that record is
     /// corrupt.
-    static let lastCount = 64
+    static let minimumRememberedCount = 64
 
     let capacity: Int
     /// The changes up to the mark, if there is one; at most `capacity`.
-    private(set) var older: [Change] = []
+    private(set) var changesBeforeMark: [Change] = []
     /// The changes since the mark, or since the list last overflowed; at most twice `capacity`.
-    private(set) var newer: [Change] = []
-    private var newerKeyBytes = 0
-    /// The last `lastCount` changes that were dropped from the list.
-    private var dropped: [RecentVersions.Entry]
+    private(set) var changesSinceMark: [Change] = []
+    private var keyBytesSinceMark = 0
+    /// The last `minimumRememberedCount` changes that were dropped from the list.
+    private var droppedChanges: [RecentVersions.Entry]
     /// The marked moment; `nil` if there is none, or if more changes have followed it than the list can hold.
     private(set) var mark: Mark?
     /// The version after which the list is complete: it contains every record with a higher version that this node
     /// stored or purged. `nil` if there is no such version.
     var completeAfter: Version?
     private(set) var records: RecentRecords
-    var unseen = UnseenChanges()
+    var unseenChanges = UnseenChanges()
     /// The key and version that this leader is about to restamp, which means to rewrite under its own ballot.
-    var settling: (key: Key, version: Version)?
+    var pendingRestamp: (key: Key, version: Version)?
 
     /// The average bytes per record, chosen so that `records` holds as many short values as the list holds changes.
-    private static let recordBytes = 128
+    private static let averageRecordBytes = 128
 
     /// - Parameters:
     ///   - last: the changes known from before a restart, oldest first.
@@ -54,61 +54,63 @@ struct RecentChanges: Sendable {
     init(capacity: Int, last: [RecentVersions.Entry] = [], newest: Version? = nil) {
         completeAfter = newest
         self.capacity = max(0, capacity)
-        records = RecentRecords(maximumBytes: self.capacity * Self.recordBytes)
-        older = last.suffix(self.capacity).map { Change(key: $0.key, before: nil, after: $0.version) }
-        dropped = last.dropLast(self.capacity).suffix(Self.lastCount)
+        records = RecentRecords(maximumBytes: self.capacity * Self.averageRecordBytes)
+        changesBeforeMark = last.suffix(self.capacity).map { Change(key: $0.key, before: nil, after: $0.version) }
+        droppedChanges = last.dropLast(self.capacity).suffix(Self.minimumRememberedCount)
     }
 
     /// Adds one change. O(1) amortised.
     mutating func record(_ key: Key, from before: Version?, to after: Version?) {
         // Without this reservation, the array would grow to twice the size that it ever needs, in every partition.
-        if newer.count == capacity { newer.reserveCapacity(2 * capacity + 1) }
-        newer.append(Change(key: key, before: before, after: after))
-        newerKeyBytes += key.bytes.count
-        guard newer.count > 2 * capacity || newerKeyBytes > 2 * capacity * Self.keyBytes else { return }
+        if changesSinceMark.count == capacity { changesSinceMark.reserveCapacity(2 * capacity + 1) }
+        changesSinceMark.append(Change(key: key, before: before, after: after))
+        keyBytesSinceMark += key.bytes.count
+        guard changesSinceMark.count > 2 * capacity || keyBytesSinceMark > 2 * capacity * Self.averageKeyBytes else {
+            return
+        }
         mark = nil
-        forget(older[...])
-        older = []
-        let kept = min(capacity, newer.count / 2)
-        forget(newer.dropLast(kept))
-        newerKeyBytes -= newer.dropLast(kept).reduce(0) { $0 + $1.key.bytes.count }
-        newer.removeFirst(newer.count - kept)
+        forget(changesBeforeMark[...])
+        changesBeforeMark = []
+        let kept = min(capacity, changesSinceMark.count / 2)
+        forget(changesSinceMark.dropLast(kept))
+        keyBytesSinceMark -= changesSinceMark.dropLast(kept).reduce(0) { $0 + $1.key.bytes.count }
+        changesSinceMark.removeFirst(changesSinceMark.count - kept)
     }
 
     /// Keeps a stored record in `records`. May be called before or after `record`.
-    mutating func keep(_ key: Key, _ record: Record, _ origin: RecentRecords.Origin) {
+    mutating func rememberRecord(_ key: Key, _ record: Record, _ origin: RecentRecords.Origin) {
         records.append(key, record, origin)
     }
 
-    /// Updates `dropped` and `completeAfter` for changes that are removed from the list.
+    /// Updates `droppedChanges` and `completeAfter` for changes that are removed from the list.
     private mutating func forget(_ changes: ArraySlice<Change>) {
-        for change in changes.suffix(Self.lastCount) {
-            dropped.append(RecentVersions.Entry(key: change.key, version: change.after))
+        for change in changes.suffix(Self.minimumRememberedCount) {
+            droppedChanges.append(RecentVersions.Entry(key: change.key, version: change.after))
         }
-        dropped.removeFirst(max(0, dropped.count - Self.lastCount))
+        droppedChanges.removeFirst(max(0, droppedChanges.count - Self.minimumRememberedCount))
         guard var highest = completeAfter else { return }
         for change in changes { highest = max(highest, change.before ?? .zero, change.after ?? .zero) }
         completeAfter = highest
     }
 
     /// Marks this moment, replacing any earlier mark. O(capacity).
-    mutating func makeMark(_ ballot: Ballot, digest: PartitionDigest) {
+    mutating func setMark(_ ballot: Ballot, digest: PartitionDigest) {
         var kept: [Change] = []
-        kept.reserveCapacity(min(capacity, older.count + newer.count))
-        kept += older.suffix(max(0, capacity - newer.count))
-        kept += newer.suffix(capacity)
-        forget(older.dropLast(max(0, capacity - newer.count)))
-        forget(newer.dropLast(capacity))
-        older = kept
-        newer = []
-        newerKeyBytes = 0
+        kept.reserveCapacity(min(capacity, changesBeforeMark.count + changesSinceMark.count))
+        kept += changesBeforeMark.suffix(max(0, capacity - changesSinceMark.count))
+        kept += changesSinceMark.suffix(capacity)
+        forget(changesBeforeMark.dropLast(max(0, capacity - changesSinceMark.count)))
+        forget(changesSinceMark.dropLast(capacity))
+        changesBeforeMark = kept
+        changesSinceMark = []
+        keyBytesSinceMark = 0
         mark = Mark(ballot: ballot, digest: digest)
     }
 
     /// The newest remembered version of the key; `nil` when there is none. O(capacity).
     func newest(of key: Key) -> Version? {
-        let remembered = (older + newer).lazy.filter { $0.key == key }.compactMap(\.after).max()
-        let amongDropped = dropped.lazy.filter { $0.key == key }.compactMap(\.version).max()
+        let remembered = (changesBeforeMark + changesSinceMark).lazy.filter { $0.key == key }.compactMap(\.after).max()
+        let amongDropped = droppedChanges.lazy.filter { $0.key == key }.compactMap(\.version).max()
         return [remembered, amongDropped].compactMap { $0 }.max()
     }
 
@@ -118,11 +120,11 @@ struct RecentChanges: Sendable {
         var entries: [RecentVersions.Entry] = []
         var seen: Set<Key> = []
         var remainingBytes = RecentVersions.maximumBytes
-        for part in atMark ? [older] : [newer, older] {
+        for part in atMark ? [changesBeforeMark] : [changesSinceMark, changesBeforeMark] {
             for change in part.reversed()
             where buckets & PartitionDigest.bit(of: change.key) != 0 && seen.insert(change.key).inserted {
                 let entry = RecentVersions.Entry(key: change.key, version: change.after)
-                remainingBytes -= entry.cost
+                remainingBytes -= entry.wireBytes
                 guard remainingBytes >= 0, entries.count < capacity else { return entries }
                 entries.append(entry)
             }
@@ -131,12 +133,12 @@ struct RecentChanges: Sendable {
     }
 
     /// The versions that this node had at the mark, for the keys that have changed since. O(capacity).
-    func heldAtMark() -> [Key: Version?] {
-        var held: [Key: Version?] = [:]
-        for change in newer where !held.keys.contains(change.key) {
-            held.updateValue(change.before, forKey: change.key)
+    func versionsAtMark() -> [Key: Version?] {
+        var versions: [Key: Version?] = [:]
+        for change in changesSinceMark where !versions.keys.contains(change.key) {
+            versions.updateValue(change.before, forKey: change.key)
         }
-        return held
+        return versions
     }
 }
 

@@ -23,18 +23,18 @@ struct RecentComparison: Sendable {
         }
     }
 
-    private var held: [Int: ReportedVersions]
+    private var reports: [Int: ReportedVersions]
     /// The keys requested from each participant in this round.
     private(set) var requestedKeys: [Int: [Key]] = [:]
     /// The participants that have not responded in this round.
-    private(set) var waiting: Electorate.Set
+    private(set) var awaitedParticipants: Electorate.Set
     /// All listed keys in ascending order; `nil` before the second round. In that round, each participant is queried
     /// for the keys that only other participants listed.
-    private(set) var listed: [Key]?
+    private(set) var listedKeys: [Key]?
 
     init(_ own: RecentVersions, by me: Int, others: Electorate.Set) {
-        held = [me: ReportedVersions(own)]
-        waiting = others
+        reports = [me: ReportedVersions(own)]
+        awaitedParticipants = others
         let keys = own.entries.map(\.key)
         for index in 0..<Electorate.Set.bitWidth where others & Electorate.bit(at: index) != 0 {
             requestedKeys[index] = keys
@@ -43,39 +43,39 @@ struct RecentComparison: Sendable {
 
     /// Records a participant's response. Returns `false` if the response lacks a requested key, or describes a
     /// different point in time than the participant's previous response.
-    mutating func take(_ response: RecentVersions, by index: Int) -> Bool {
-        var content = ReportedVersions(response)
-        if let earlier = held[index] {
-            guard earlier.digest == content.digest else { return false }
-            content.versions.merge(earlier.versions) { _, earlier in earlier }
+    mutating func recordResponse(_ response: RecentVersions, by index: Int) -> Bool {
+        var report = ReportedVersions(response)
+        if let earlier = reports[index] {
+            guard earlier.digest == report.digest else { return false }
+            report.versions.merge(earlier.versions) { _, earlier in earlier }
         }
-        guard requestedKeys[index]?.allSatisfy({ content.versions.keys.contains($0) }) != false else { return false }
-        held[index] = content
-        waiting &= ~Electorate.bit(at: index)
+        guard requestedKeys[index]?.allSatisfy({ report.versions.keys.contains($0) }) != false else { return false }
+        reports[index] = report
+        awaitedParticipants &= ~Electorate.bit(at: index)
         return true
     }
 
     /// Prepares the second round, which queries each participant for the keys that only other participants listed.
     mutating func beginSecondRound() {
-        let keys = listable
-        listed = keys
+        let keys = keysForSecondRound
+        listedKeys = keys
         requestedKeys = [:]
-        for index in held.keys.sorted() {
-            let missing = keys.filter { held[index]?.versions.keys.contains($0) == false }
+        for index in reports.keys.sorted() {
+            let missing = keys.filter { reports[index]?.versions.keys.contains($0) == false }
             guard !missing.isEmpty else { continue }
             requestedKeys[index] = missing
-            waiting |= Electorate.bit(at: index)
+            awaitedParticipants |= Electorate.bit(at: index)
         }
     }
 
     /// The keys that any participant listed, in ascending order, limited to as many as fit in one request.
-    private var listable: [Key] {
+    private var keysForSecondRound: [Key] {
         var keys: Set<Key> = []
-        for content in held.values { keys.formUnion(content.versions.keys) }
+        for report in reports.values { keys.formUnion(report.versions.keys) }
         var remainingBytes = RecentVersions.maximumBytes
         var kept: [Key] = []
         for key in keys.sorted() {
-            remainingBytes -= RecentVersions.Entry(key: key, version: nil).cost
+            remainingBytes -= RecentVersions.Entry(key: key, version: nil).wireBytes
             guard remainingBytes >= 0, kept.count < RecentVersions.maximumKeys else { break }
             kept.append(key)
         }
@@ -84,18 +84,18 @@ struct RecentComparison: Sendable {
 
     /// Subtracts the listed keys from each participant's digest. Returns the participants' versions of those keys in
     /// ascending key order, and the buckets in which the participants differ in other keys.
-    func subtract(in buckets: UInt64, seed: UInt64) -> (listed: [Sync.Listed], differing: UInt64) {
-        let keys = listed ?? []
-        let members = held.keys.sorted()
-        let remainders = members.compactMap { held[$0]?.remainder(without: keys, seed: seed) }
+    func subtractListedKeys(in buckets: UInt64, seed: UInt64) -> (listed: [Sync.KeyVersions], differing: UInt64) {
+        let keys = listedKeys ?? []
+        let members = reports.keys.sorted()
+        let remainders = members.compactMap { reports[$0]?.remainder(without: keys, seed: seed) }
         let differing = remainders.dropFirst().reduce(0) { $0 | remainders[0].differing(from: $1) }
         // In a bucket whose digests are equal after the subtraction, the digests prove that the listed versions are
         // correct. In other buckets, those versions are unverified backend results, so the walk decides.
         let found = keys.filter { buckets & ~differing & PartitionDigest.bit(of: $0) != 0 }.map { key in
-            Sync.Listed(
+            Sync.KeyVersions(
                 key: key,
-                held: members.compactMap { index in
-                    (held[index]?.versions[key] ?? nil).map { (index, $0) }
+                versions: members.compactMap { index in
+                    (reports[index]?.versions[key] ?? nil).map { (index, $0) }
                 })
         }
         return (found, differing)

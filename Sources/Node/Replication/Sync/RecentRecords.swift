@@ -14,20 +14,20 @@ struct RecentRecords: Sendable {
         case written
         /// This node, as the leader, wrote the record to restamp an earlier record that it did not know to be chosen.
         /// The associated value is the earlier record's version, or `.zero` if there was no record.
-        case settled(Version)
+        case restamped(Version)
         case unknown
     }
 
-    private struct Kept: Sendable {
+    private struct SizedEntry: Sendable {
         let entry: Entry
         let cost: Int
     }
 
     /// The approximate memory of an entry in bytes, apart from its key and value.
-    private static let overhead = 96
+    private static let entryOverheadBytes = 96
 
     private let maximumBytes: Int
-    private var entries: [Kept] = []
+    private var entries: [SizedEntry] = []
     private var bytes = 0
 
     init(maximumBytes: Int) { self.maximumBytes = maximumBytes }
@@ -37,7 +37,7 @@ struct RecentRecords: Sendable {
     mutating func append(_ key: Key, _ record: Record, _ origin: Origin) {
         let cost = Self.cost(key, record)
         guard cost <= maximumBytes / 2 else { return }
-        entries.append(Kept(entry: Entry(record: record, origin: origin), cost: cost))
+        entries.append(SizedEntry(entry: Entry(record: record, origin: origin), cost: cost))
         bytes += cost
         guard bytes > maximumBytes else { return }
         var dropped = 0
@@ -49,7 +49,7 @@ struct RecentRecords: Sendable {
     }
 
     /// The records that are newer than `version`. O(entries).
-    func kept(after version: Version) -> [Version: Entry] {
+    func entriesByVersion(after version: Version) -> [Version: Entry] {
         var kept: [Version: Entry] = [:]
         for entry in entries.lazy.map(\.entry) where entry.record.version > version {
             kept[entry.record.version] = entry
@@ -58,7 +58,7 @@ struct RecentRecords: Sendable {
     }
 
     private static func cost(_ key: Key, _ record: Record) -> Int {
-        key.bytes.count + (record.value?.count ?? 0) + overhead
+        key.bytes.count + (record.value?.count ?? 0) + entryOverheadBytes
     }
 }
 
@@ -72,12 +72,12 @@ struct UnseenChanges: Sendable {
     private(set) var versions: [Version] = []
     /// The keys that this leader wrote before it knew the other members' versions of them, each with the version that
     /// the leader had before the write.
-    private(set) var unread: [Key: Version] = [:]
-    /// The ballot under which this leader wrote the keys in `unread`.
+    private(set) var keysWrittenBeforeSync: [Key: Version] = [:]
+    /// The ballot under which this leader wrote the keys in `keysWrittenBeforeSync`.
     private var ballot = Ballot.zero
 
     /// Adds a version to `versions`. Returns `false` if there are too many to remember.
-    mutating func learn(_ version: Version, completeAfter: Version) -> Bool {
+    mutating func addVersion(_ version: Version, completeAfter: Version) -> Bool {
         if versions.count >= Self.maximumVersions { versions.removeAll { $0 <= completeAfter } }
         guard versions.count < Self.maximumVersions else {
             versions = []
@@ -87,21 +87,21 @@ struct UnseenChanges: Sendable {
         return true
     }
 
-    /// Adds a key to `unread`. Returns `false` if there are too many to remember.
-    mutating func write(_ key: Key, over held: Version, under ballot: Ballot) -> Bool {
+    /// Adds a key to `keysWrittenBeforeSync`. Returns `false` if there are too many to remember.
+    mutating func addWriteBeforeSync(_ key: Key, over previous: Version, under ballot: Ballot) -> Bool {
         self.ballot = ballot
-        guard unread.count < Self.maximumKeys || unread[key] != nil else { return false }
-        if unread[key] == nil { unread[key] = held }
+        guard keysWrittenBeforeSync.count < Self.maximumKeys || keysWrittenBeforeSync[key] != nil else { return false }
+        if keysWrittenBeforeSync[key] == nil { keysWrittenBeforeSync[key] = previous }
         return true
     }
 
-    /// Clears `unread` when the sync or the leadership ends. A leader that has completed its sync has compared those
-    /// keys with the other members' versions.
+    /// Clears `keysWrittenBeforeSync` when the sync or the leadership ends. A leader that has completed its sync has
+    /// compared those keys with the other members' versions.
     /// - Parameter isComplete: whether the leader has completed its sync.
     /// - Returns: the ballot under which the keys were written, if there were any and the sync was not completed.
-    mutating func endLeading(isComplete: Bool) -> Ballot? {
-        guard !unread.isEmpty else { return nil }
-        unread = [:]
+    mutating func clearWritesBeforeSync(isComplete: Bool) -> Ballot? {
+        guard !keysWrittenBeforeSync.isEmpty else { return nil }
+        keysWrittenBeforeSync = [:]
         return isComplete ? nil : ballot
     }
 }

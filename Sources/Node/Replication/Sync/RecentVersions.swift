@@ -17,7 +17,7 @@ public struct RecentVersions: Hashable, Sendable {
         }
 
         /// The approximate size of the entry in a message, in bytes.
-        var cost: Int { key.bytes.count + 23 }
+        var wireBytes: Int { key.bytes.count + 23 }
     }
 
     /// The size limit of a list in a message, in bytes. A single key may exceed it.
@@ -46,14 +46,14 @@ extension ReplicaState {
         var digest = store.digest
         var changed: [Key: Version?] = [:]
         if let ballot {
-            guard let mark = recent.mark, mark.ballot == ballot else { return nil }
+            guard let mark = recentChanges.mark, mark.ballot == ballot else { return nil }
             digest = mark.digest
-            if !keys.isEmpty { changed = recent.heldAtMark() }
+            if !keys.isEmpty { changed = recentChanges.versionsAtMark() }
         }
-        var entries = recent.list(buckets: buckets, atMark: ballot != nil)
+        var entries = recentChanges.list(buckets: buckets, atMark: ballot != nil)
         var listed = Set(entries.map(\.key))
         for key in keys where listed.insert(key).inserted {
-            let version = changed[key] ?? store.version(of: key).known
+            let version = changed[key] ?? store.version(of: key).reportedVersion
             entries.append(RecentVersions.Entry(key: key, version: version))
         }
         return RecentVersions(digest: digest, entries: entries)
@@ -62,7 +62,7 @@ extension ReplicaState {
 
 extension Found<Version> {
     /// The version as walks and lists of recent versions report it: `nil` for absent, `.zero` for unreadable.
-    var known: Version? {
+    var reportedVersion: Version? {
         switch self {
         case .absent: nil
         case .found(let version): version

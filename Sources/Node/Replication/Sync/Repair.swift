@@ -9,19 +9,19 @@ struct Repair: Sendable {
     /// The keys in the first request to the member; `nil` once the member has responded.
     var requestedKeys: [Key]?
     /// The member's versions of the differing keys that have not been repaired yet, in descending key order.
-    var listed: [RecentVersions.Entry] = []
+    var differingKeys: [RecentVersions.Entry] = []
     /// A bit mask of the buckets in which the member differs in keys other than the recently changed ones.
-    var walking: UInt64 = 0
+    var bucketsToWalk: UInt64 = 0
     var round: UInt64
     /// The last round whose page was requested.
     var requestedRound: UInt64 = 0
-    var after: Key?
-    /// Whether the member has no records beyond `after`, except those that this leader has sent since. The member's
-    /// pages then no longer need to be requested.
-    var isExhausted = false
-    var isWalked = false
+    var walkPosition: Key?
+    /// Whether the member has no records beyond `walkPosition`, except those that this leader has sent since. The
+    /// member's pages then no longer need to be requested.
+    var memberHasNoMoreKeys = false
+    var isWalkFinished = false
     /// Copies that the member has not acknowledged, in the order in which they were first sent.
-    var pages: [Page] = []
+    var unacknowledgedPages: [Page] = []
     var sentAt: UInt64
     /// When the repair began, or the member last responded.
     var lastProgressAt: UInt64
@@ -39,21 +39,21 @@ struct Repair: Sendable {
     init(member: Int, emptyIn buckets: UInt64, round: UInt64, sentAt: UInt64) {
         self.init(member: member, buckets: buckets, requestedKeys: [], round: round, sentAt: sentAt)
         requestedKeys = nil
-        walking = buckets
-        isExhausted = true
+        bucketsToWalk = buckets
+        memberHasNoMoreKeys = true
     }
 
     /// The limits for the copies that a member has not acknowledged.
     struct Window {
-        let copies: Int
+        let maximumCopies: Int
         /// The limit for the total size of the copied values; a single larger value is still sent. Clients' writes wait
         /// behind the copies in flight in this partition and in up to seven others.
-        let bytes: Int
+        let maximumBytes: Int
 
         init(_ settings: MachineSettings, hasNoClientLoad: Bool) {
             let factor = hasNoClientLoad ? max(1, settings.idleRepairFactor) : 1
-            copies = settings.repairWindow * factor
-            bytes = factor * 64 << 10
+            maximumCopies = settings.repairWindow * factor
+            maximumBytes = factor * 64 << 10
         }
     }
 
@@ -75,8 +75,8 @@ struct Repair: Sendable {
         /// stores one page while the next is in flight. It also has fixed limits, so that other partitions on the same
         /// node do not wait too long.
         func isFull(_ window: Window) -> Bool {
-            entries.count >= max(1, min(Page.maximumEntries, window.copies / 2))
-                || bytes >= min(Page.maximumBytes, window.bytes / 2)
+            entries.count >= max(1, min(Page.maximumEntries, window.maximumCopies / 2))
+                || bytes >= min(Page.maximumBytes, window.maximumBytes / 2)
         }
 
         private static let maximumEntries = 128
@@ -84,7 +84,7 @@ struct Repair: Sendable {
     }
 
     /// The total size of the values in copies that the member has not acknowledged.
-    var bytes: Int { pages.reduce(0) { $0 + $1.bytes } }
+    var unacknowledgedBytes: Int { unacknowledgedPages.reduce(0) { $0 + $1.bytes } }
 
     /// Compares both nodes' versions of the same keys. Keys that differ are repaired, and buckets that differ in other
     /// keys are walked.
@@ -92,45 +92,46 @@ struct Repair: Sendable {
         let keys = theirs.entries.map(\.key)
         let remainder = RecentComparison.ReportedVersions(ours).remainder(without: keys, seed: store.digestSeed)
         let theirRemainder = RecentComparison.ReportedVersions(theirs).remainder(without: keys, seed: store.digestSeed)
-        walking = buckets & remainder.differing(from: theirRemainder)
-        var differing = theirs.entries.filter { store.version(of: $0.key).known != $0.version }
+        bucketsToWalk = buckets & remainder.differing(from: theirRemainder)
+        var differing = theirs.entries.filter { store.version(of: $0.key).reportedVersion != $0.version }
         if theirRemainder == PartitionDigest(), theirRemainder != remainder {
             // The member is new and has no other records. The walk then needs only this node's keys, and also covers
             // the keys in the request.
-            isExhausted = true
-            walking = buckets
+            memberHasNoMoreKeys = true
+            bucketsToWalk = buckets
             differing.removeAll { $0.version == nil }
         }
-        listed = differing.sorted { $1.key < $0.key }
+        differingKeys = differing.sorted { $1.key < $0.key }
     }
 
-    /// Compares both nodes' versions from `after` to the end of the range that both pages cover. Keys that differ are
-    /// repaired.
+    /// Compares both nodes' versions from `walkPosition` to the end of the range that both pages cover. Keys that
+    /// differ are repaired.
     mutating func compare(_ ours: WalkPage, _ theirs: WalkPage, round next: UInt64) {
-        let reach = [ours.next, theirs.next].compactMap { $0 }.min()
-        let isConsumed = theirs.entries.last.map { last in reach.map { last.key <= $0 } ?? true } ?? true
-        if theirs.next == nil, isConsumed { isExhausted = true }
-        listed = ours.differing(from: theirs, upTo: reach).reversed()
-        after = reach
-        isWalked = reach == nil
+        let comparedUpTo = [ours.next, theirs.next].compactMap { $0 }.min()
+        let isConsumed = theirs.entries.last.map { last in comparedUpTo.map { last.key <= $0 } ?? true } ?? true
+        if theirs.next == nil, isConsumed { memberHasNoMoreKeys = true }
+        differingKeys = ours.differing(from: theirs, upTo: comparedUpTo).reversed()
+        walkPosition = comparedUpTo
+        isWalkFinished = comparedUpTo == nil
         round = next
     }
 
     /// Reduces a page to the copies that are still outstanding.
-    mutating func replace(_ round: UInt64, by records: [KeyRecord]) {
-        guard let position = pages.firstIndex(where: { $0.round == round }) else { return }
+    mutating func replacePage(_ round: UInt64, with records: [KeyRecord]) {
+        guard let position = unacknowledgedPages.firstIndex(where: { $0.round == round }) else { return }
         guard !records.isEmpty else {
-            pages.remove(at: position)
+            unacknowledgedPages.remove(at: position)
             return
         }
-        pages[position] = Page(round: round)
-        for entry in records { pages[position].append(entry.key, entry.record) }
+        unacknowledgedPages[position] = Page(round: round)
+        for entry in records { unacknowledgedPages[position].append(entry.key, entry.record) }
     }
 
     /// Whether at least half of the window is free. The leader then prepares more copies, so that the member never
     /// waits for them.
-    func isHalfEmpty(_ window: Window) -> Bool {
-        pages.reduce(0) { $0 + $1.entries.count } <= window.copies / 2 && bytes <= window.bytes / 2
+    func hasHalfOfWindowFree(_ window: Window) -> Bool {
+        unacknowledgedPages.reduce(0) { $0 + $1.entries.count } <= window.maximumCopies / 2
+            && unacknowledgedBytes <= window.maximumBytes / 2
     }
 }
 
@@ -142,7 +143,7 @@ extension WalkPage {
         var (left, right) = (0, 0)
         while left < ours.count || right < theirs.count {
             let key: Key
-            var (own, their): (Version?, Version?)
+            var (our, their): (Version?, Version?)
             if left < ours.count, right == theirs.count || ours[left].key <= theirs[right].key {
                 key = ours[left].key
             } else {
@@ -150,14 +151,14 @@ extension WalkPage {
             }
             if let horizon, horizon < key { break }
             if left < ours.count, ours[left].key == key {
-                own = ours[left].version
+                our = ours[left].version
                 left += 1
             }
             if right < theirs.count, theirs[right].key == key {
                 their = theirs[right].version
                 right += 1
             }
-            if own != their { result.append(RecentVersions.Entry(key: key, version: their)) }
+            if our != their { result.append(RecentVersions.Entry(key: key, version: their)) }
         }
         return result
     }

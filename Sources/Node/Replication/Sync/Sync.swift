@@ -12,45 +12,48 @@ struct Sync: Sendable {
     var comparison: RecentComparison?
     /// The participants' versions of the recently changed keys that have not been compared yet, in descending key
     /// order.
-    var listed: [Listed] = []
+    var keysToResolve: [KeyVersions] = []
+    /// Whether the loop that resolves the recently changed keys is running, so that it is not reentered.
     var isComparing = false
     /// A bit mask of the buckets in which the participants differ in keys other than the recently changed ones.
-    var walking: UInt64
+    var bucketsToWalk: UInt64
     var isWalking = false
     /// The number of the current request, which identifies responses to earlier requests as stale.
     var round: UInt64
-    var after: Key?
+    /// The key after which the walk's next pages start.
+    var walkPosition: Key?
+    /// The pages that have arrived in the current round, by member index.
     var pages: [Int: WalkPage] = [:]
     /// The participants whose records are corrupt on the current page.
     var abstaining: Electorate.Set = 0
     /// The last round for which this node has sent its own page to itself. That message waits for the disk but cannot
     /// be lost, so it is sent only once.
-    var ownRound: UInt64 = 0
+    var localPageRound: UInt64 = 0
     var sentAt: UInt64
-    var isWalked = false
+    var isWalkFinished = false
     /// The keys whose chosen record is still being determined. The walk waits when there are too many.
-    var unsettled: Set<Key> = []
+    var unresolvedKeys: Set<Key> = []
 
     init(_ participants: Electorate.Set, buckets: UInt64, round: UInt64, now: UInt64) {
         self.participants = participants
         self.buckets = buckets
-        walking = buckets
+        bucketsToWalk = buckets
         self.round = round
         sentAt = now
     }
 
     /// A key and each participant's version of it.
-    struct Listed: Sendable {
+    struct KeyVersions: Sendable {
         let key: Key
-        let held: [(Int, Version)]
+        let versions: [(Int, Version)]
     }
 
     /// Drops the comparison of recent changes, and starts comparing every key in these buckets.
     mutating func beginWalk(_ buckets: UInt64, round: UInt64, now: UInt64) {
         comparison = nil
-        walking = buckets
+        bucketsToWalk = buckets
         isWalking = true
-        isWalked = buckets == 0
+        isWalkFinished = buckets == 0
         self.round = round
         sentAt = now
     }
@@ -59,11 +62,12 @@ struct Sync: Sendable {
     /// Returns `nil` until every participant has sent a page or abstained, and enough have sent a page to guarantee
     /// that the pages contain every chosen record.
     mutating func takePages(_ electorate: Electorate, leader: Electorate.Set, peers: [PeerProgress]) -> (
-        listed: [Listed], horizon: Key?
+        listed: [KeyVersions], horizon: Key?
     )? {
         let responded = pages.keys.reduce(0) { $0 | Electorate.bit(at: $1) }
         guard responded | abstaining == participants, responded & leader != 0 else { return nil }
-        for bucket in 0..<UInt64(PartitionDigest.bucketCount) where abstaining != 0 && walking & 1 << bucket != 0 {
+        for bucket in 0..<UInt64(PartitionDigest.bucketCount) where abstaining != 0 && bucketsToWalk & 1 << bucket != 0
+        {
             // The leader's page also counts for the members whose digests matched the leader's in this bucket.
             let matchingMembers = peers.indices.filter { peers[$0].differingBuckets & 1 << bucket == 0 }
             let covered = matchingMembers.reduce(responded) { $0 | Electorate.bit(at: $1) }
@@ -80,13 +84,14 @@ struct Sync: Sendable {
         }
         pages = [:]
         all.sort { $0.key != $1.key ? $0.key < $1.key : $0.index < $1.index }
-        var listed: [Listed] = []
+        var keysToResolve: [KeyVersions] = []
         var start = 0
         while start < all.count {
             let end = all[start...].firstIndex { $0.key != all[start].key } ?? all.count
-            listed.append(Listed(key: all[start].key, held: all[start..<end].map { ($0.index, $0.version) }))
+            keysToResolve.append(
+                KeyVersions(key: all[start].key, versions: all[start..<end].map { ($0.index, $0.version) }))
             start = end
         }
-        return (listed, horizon)
+        return (keysToResolve, horizon)
     }
 }

@@ -3,22 +3,24 @@ import KVProtocols
 /// Rule 9: a tombstone is purged only when there are no previous members and every member has that exact tombstone.
 extension Leadership {
     /// The most candidates examined per tick.
-    private static let tombstoneBatch = 4_096
+    private static let maximumTombstonesPerTick = 4_096
 
     /// Queues a tombstone as a candidate for purging. If it cannot be queued now, a later search finds it.
     mutating func queueForPurge(_ key: Key, _ version: Version, of replica: borrowing ReplicaState, now: UInt64) {
         let dueAt = now + replica.settings.electionTimeout / 2
         // While a member is down, candidates would pile up in every partition, so they are left to a later search.
-        let isPilingUp = !mayPurgeTombstones(of: replica) && tombstones.hasDue(256, now: now)
-        if isPilingUp || !tombstones.add(.init(key: key, version: version), dueAt: dueAt) { search.requestPass() }
+        let isPilingUp = !mayPurgeTombstones(of: replica) && tombstones.hasDueCandidates(256, now: now)
+        if isPilingUp || !tombstones.add(.init(key: key, version: version), dueAt: dueAt) {
+            tombstoneSearch.requestPass()
+        }
     }
 
     /// Whether tombstones may be purged now. All members must be reachable, and the membership must not be changing.
     private func mayPurgeTombstones(of replica: borrowing ReplicaState) -> Bool {
-        guard isComplete, closing == nil, transactions.isSettled, !replica.state.membership.isJoint,
+        guard knowsAllKeys, plannedStepDown == nil, transactions.isTakeoverComplete, !replica.state.membership.isJoint,
             !replica.integrity.isQuarantined
         else { return false }
-        return replica.reachable == replica.electorate.everyone
+        return replica.reachable == replica.electorate.allNodes
     }
 
     /// Reads one page of this node's store to find tombstones left by earlier leaders.
@@ -30,30 +32,31 @@ extension Leadership {
         else {
             return
         }
-        guard search.poll(now: turn.now, interval: replica.settings.electionTimeout) else { return }
-        let limit = replica.settings.rangeKeys * (search.expectsTombstones || replica.hasNoClientLoad ? 8 : 1)
-        let page = turn.store.tombstones(after: search.after, limit: limit)
+        guard tombstoneSearch.poll(now: turn.now, interval: replica.settings.electionTimeout) else { return }
+        let limit = replica.settings.rangeKeys * (tombstoneSearch.expectsTombstones || replica.hasNoClientLoad ? 8 : 1)
+        let page = turn.store.tombstones(after: tombstoneSearch.lastScannedKey, limit: limit)
         if page == nil, turn.store.isPrefetching { return }
         for entry in page?.entries ?? [] { queueForPurge(entry.key, entry.version, of: replica, now: turn.now) }
-        search.advance(past: page, now: turn.now)
+        tombstoneSearch.advance(past: page, now: turn.now)
     }
 
     /// Queries the members for the candidates whose check is due, and purges the tombstones that every member has. Each
     /// purge costs the members a disk sync, so small batches wait for more candidates.
     mutating func purgeDueTombstones(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let interval = replica.settings.electionTimeout
-        let batch = turn.now >= tombstonesQueriedAt + interval ? 1 : Self.tombstoneBatch / 2
+        let minimumBatchSize = turn.now >= tombstonesQueriedAt + interval ? 1 : Self.maximumTombstonesPerTick / 2
         // The state must be durable first. Otherwise the `purge` messages of the previous batch are still waiting for
         // the disk, and the next purge epoch would make the members reject them.
-        guard tombstones.hasDue(batch, now: turn.now), mayPurgeTombstones(of: replica), turn.store.isStateDurable,
+        guard tombstones.hasDueCandidates(minimumBatchSize, now: turn.now), mayPurgeTombstones(of: replica),
+            turn.store.isStateDurable,
             turn.store.hasTimeForScans
         else {
             return
         }
         tombstonesQueriedAt = turn.now
-        let named = transactions.referencedKeys
-        var ready: [(Key, Version)] = []
-        for var candidate in tombstones.takeDue(limit: Self.tombstoneBatch, now: turn.now) {
+        let transactionKeys = transactions.referencedKeys
+        var purgeable: [(Key, Version)] = []
+        for var candidate in tombstones.takeDue(limit: Self.maximumTombstonesPerTick, now: turn.now) {
             let (key, version) = (candidate.key, candidate.version)
             guard turn.store.hasTimeInTurn, turn.store.prefetch(key, value: candidate.holders & ownBit == 0) else {
                 tombstones.add(candidate, dueAt: turn.now + interval / 2)
@@ -63,27 +66,27 @@ extension Leadership {
             if candidate.holders & ownBit == 0, replica.mayPurge(key, version, store: turn.store) {
                 candidate.holders |= ownBit
             }
-            if candidate.holders == replica.electorate.everyone, !named.contains(key) {
-                ready.append((key, version))
+            if candidate.holders == replica.electorate.allNodes, !transactionKeys.contains(key) {
+                purgeable.append((key, version))
             } else {
                 replica.sendToOthers(.tombstone(key, version), among: ~candidate.holders, in: &turn)
                 tombstones.add(candidate, dueAt: turn.now + interval / 2)
             }
         }
-        if !ready.isEmpty { purge(ready, of: &replica, in: &turn) }
+        if !purgeable.isEmpty { purge(purgeable, of: &replica, in: &turn) }
     }
 
     /// Purges these tombstones on all members. The purge epoch is durably incremented before `purge` is sent to any
     /// member, so that the members reject delayed duplicates of the purged records.
     private mutating func purge(
-        _ ready: [(Key, Version)], of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
+        _ purgeable: [(Key, Version)], of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         replica.state.purgeEpoch += 1
         turn.store.save(replica.state)
-        for (key, version) in ready {
+        for (key, version) in purgeable {
             purgedUpTo = max(purgedUpTo, version)
             replica.purge(key, replacing: version, store: &turn.store)
-            for node in replica.electorate.nodes where node != replica.me {
+            for node in replica.electorate.nodes where node != replica.localNode {
                 turn.sendWhenDurable(.purge(key, version), to: node, replica.header)
             }
         }
@@ -92,7 +95,7 @@ extension Leadership {
 
 extension ReplicaStore {
     /// Whether the key's record is exactly this tombstone.
-    func holds(_ key: Key, _ tombstone: Version) -> Bool {
+    func hasTombstone(_ key: Key, _ tombstone: Version) -> Bool {
         guard let record = record(of: key).value else { return false }
         return record.isTombstone && record.version == tombstone
     }

@@ -12,22 +12,22 @@ struct TombstoneQueue: Sendable {
     /// The maximum number of candidates. Each candidate waits twice, before the members are queried and before it is
     /// purged, and this limit is enough for 40,000 deletes per second. A `TombstoneSearch` finds the tombstones that do
     /// not fit.
-    private static let limit = 65_536
+    private static let maximumCount = 65_536
 
     private var candidates: [Key: Candidate] = [:]
     /// The keys of `candidates` in the order in which they are due, without duplicates.
     private var order: ArraySlice<(key: Key, dueAt: UInt64)> = []
 
-    var hasSpaceForSearch: Bool { candidates.count <= Self.limit / 2 }
+    var hasSpaceForSearch: Bool { candidates.count <= Self.maximumCount / 2 }
 
     /// Adds a candidate. Returns `false` if the queue is full.
     @discardableResult
     mutating func add(_ candidate: Candidate, dueAt: UInt64) -> Bool {
-        if let known = candidates[candidate.key] {
-            if known.version < candidate.version { candidates[candidate.key] = candidate }
+        if let queued = candidates[candidate.key] {
+            if queued.version < candidate.version { candidates[candidate.key] = candidate }
             return true
         }
-        guard candidates.count < Self.limit else { return false }
+        guard candidates.count < Self.maximumCount else { return false }
         candidates[candidate.key] = candidate
         order.append((candidate.key, dueAt))
         return true
@@ -38,14 +38,14 @@ struct TombstoneQueue: Sendable {
     }
 
     /// Whether at least `count` candidates are due. O(1).
-    func hasDue(_ count: Int, now: UInt64) -> Bool {
+    func hasDueCandidates(_ count: Int, now: UInt64) -> Bool {
         order.count >= count && order[order.startIndex + count - 1].dueAt <= now
     }
 
     /// Removes and returns up to `limit` candidates that are due, in ascending order of key.
     mutating func takeDue(limit: Int, now: UInt64) -> [Candidate] {
         var due: [Candidate] = []
-        while due.count < limit, hasDue(1, now: now) {
+        while due.count < limit, hasDueCandidates(1, now: now) {
             if let candidate = candidates.removeValue(forKey: order.removeFirst().key) { due.append(candidate) }
         }
         if order.isEmpty { self = TombstoneQueue() }

@@ -4,7 +4,7 @@ import KVProtocols
 /// tombstones of earlier leaders. Another pass follows whenever a tombstone could not be queued.
 struct TombstoneSearch: Sendable {
     /// The next page starts after this key.
-    private(set) var after: Key?
+    private(set) var lastScannedKey: Key?
     private var isRunning = true
     /// When the last page was read.
     private var lastPageAt: UInt64 = 0
@@ -28,8 +28,8 @@ struct TombstoneSearch: Sendable {
 
     /// Advances past a page. The pass ends after the last page, or after a page that could not be read (`nil`).
     mutating func advance(past page: WalkPage?, now: UInt64) {
-        after = page?.next
-        isRunning = after != nil
+        lastScannedKey = page?.next
+        isRunning = lastScannedKey != nil
         lastPageAt = now
         foundTombstones = page?.entries.isEmpty == false
     }

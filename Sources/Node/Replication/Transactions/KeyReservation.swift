@@ -4,11 +4,12 @@ import KVProtocols
 /// only when none of its keys has a single-key write in flight. Without the reservation, a transaction with several hot
 /// keys would starve.
 struct KeyReservation: Sendable {
+    /// The operation ID of the transaction that holds the reservation.
     private(set) var owner: UInt64?
     private var keys: Set<Key> = []
-    private var released: Set<Key> = []
+    private var releasedKeys: Set<Key> = []
 
-    var hasReleased: Bool { !released.isEmpty }
+    var hasReleasedKeys: Bool { !releasedKeys.isEmpty }
 
     func contains(_ key: Key) -> Bool { owner != nil && keys.contains(key) }
 
@@ -20,14 +21,14 @@ struct KeyReservation: Sendable {
     }
 
     mutating func release() {
-        released.formUnion(keys)
+        releasedKeys.formUnion(keys)
         (owner, keys) = (nil, [])
     }
 
     /// Removes and returns the released keys, in ascending order. The caller must wake the writes that wait for them.
-    mutating func takeReleased() -> [Key] {
-        guard hasReleased else { return [] }
-        defer { released = [] }
-        return released.subtracting(keys).sorted()
+    mutating func takeReleasedKeys() -> [Key] {
+        guard hasReleasedKeys else { return [] }
+        defer { releasedKeys = [] }
+        return releasedKeys.subtracting(keys).sorted()
     }
 }

@@ -8,69 +8,71 @@ extension Leadership {
     /// A member that cannot read its transaction record does not count towards the required reports, unless no other
     /// member remains that could know more. The partition then continues without the transactions that only the
     /// unreadable records listed, as it does after the loss of too many disks.
-    mutating func shown(
+    mutating func handleTransactionRecord(
         _ register: Found<Register>, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        if !register.isDefinite { transactions.outdated |= Electorate.bit(at: index) }
-        guard case .unread(var shown) = transactions.inherited else {
+        if !register.isDefinite { transactions.outdatedMembers |= Electorate.bit(at: index) }
+        guard case .awaitingReports(var reports) = transactions.takeover else {
             // This promise arrived after the leader had enough reports. The transactions in the member's record may
             // never have been chosen. Unless that record is replaced, they would take effect after any later election
             // in which this member takes part, even long after their clients have given up.
-            if register.value?.entries.isEmpty == false { transactions.outdated |= Electorate.bit(at: index) }
+            if register.value?.entries.isEmpty == false { transactions.outdatedMembers |= Electorate.bit(at: index) }
             return
         }
-        if register.isDefinite { shown.updateValue(register.value, forKey: index) }
-        transactions.inherited = .unread(shown)
-        let members = shown.keys.reduce(0) { $0 | Electorate.bit(at: $1) }
+        if register.isDefinite { reports.updateValue(register.value, forKey: index) }
+        transactions.takeover = .awaitingReports(reports)
+        let members = reports.keys.reduce(0) { $0 | Electorate.bit(at: $1) }
         guard
             replica.electorate.intersectsEveryWriteQuorum(members)
-                || members | transactions.outdated == replica.electorate.everyone
+                || members | transactions.outdatedMembers == replica.electorate.allNodes
         else { return }
-        let newest = shown.values.compactMap { $0 }.max { $0.version < $1.version }
+        let newest = reports.values.compactMap { $0 }.max { $0.version < $1.version }
         guard let newest else {
-            transactions.inherited = .settled
+            transactions.takeover = .complete
             return wake(waiters.parkedKeys, of: &replica, in: &turn)
         }
-        replica.recent.forget(upTo: newest.version)
-        let holders = shown.filter { $0.value?.version == newest.version }.keys.reduce(0) {
+        replica.recentChanges.markIncomplete(upTo: newest.version)
+        let holders = reports.filter { $0.value?.version == newest.version }.keys.reduce(0) {
             $0 | Electorate.bit(at: $1)
         }
         let keys = Set(newest.entries.flatMap { $0.expected.map(\.key) }).sorted()
         if keys.isEmpty {
-            transactions.inherited = replica.electorate.isWriteQuorum(holders) ? .settled : .decided
-            if !transactions.isSettled { writeRegister(of: &replica, in: &turn) }
+            transactions.takeover = replica.electorate.isWriteQuorum(holders) ? .complete : .resolved
+            if !transactions.isTakeoverComplete { proposeTransactionRecord(of: &replica, in: &turn) }
         } else {
-            transactions.inherited = .undecided(newest)
-            transactions.missing = Set(keys)
+            transactions.takeover = .resolving(newest)
+            transactions.unreportedKeys = Set(keys)
             transactions.lock(keys)
-            decideIfFound(of: &replica, in: &turn)
+            resolveInheritedTransactions(of: &replica, in: &turn)
         }
         wake(waiters.parkedKeys, of: &replica, in: &turn)
     }
 
     /// Handles the newest record that a read quorum reported for a locked key.
-    mutating func found(
+    mutating func handleLockedKeyRecord(
         _ record: Record?, of key: Key, replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
-        guard transactions.missing.remove(key) != nil else { return }
-        transactions.found[key] = record
-        if transactions.missing.isEmpty { decideIfFound(of: &replica, in: &turn) }
+        guard transactions.unreportedKeys.remove(key) != nil else { return }
+        transactions.reportedRecords[key] = record
+        if transactions.unreportedKeys.isEmpty { resolveInheritedTransactions(of: &replica, in: &turn) }
     }
 
     /// Queries the locked keys whose records are still missing, and resolves the transactions once none is missing.
-    mutating func decideIfFound(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        guard case .undecided(let register) = transactions.inherited, closing == nil else { return }
-        for key in transactions.missing.filter({ queries[$0] == nil }).sorted() { query(key, of: &replica, in: &turn) }
-        guard transactions.missing.isEmpty else { return }
-        if replica.mustPostpone(bytes: 2 * register.entries.reduce(0) { $0 + $1.valueBytes }, store: turn.store) {
+    mutating func resolveInheritedTransactions(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+        guard case .resolving(let register) = transactions.takeover, plannedStepDown == nil else { return }
+        for key in transactions.unreportedKeys.filter({ queries[$0] == nil }).sorted() {
+            query(key, of: &replica, in: &turn)
+        }
+        guard transactions.unreportedKeys.isEmpty else { return }
+        if replica.mustPostponeWrites(bytes: 2 * register.entries.reduce(0) { $0 + $1.valueBytes }, store: turn.store) {
             return lacksDiskSpaceForSync = true
         }
         let keys = Set(register.entries.flatMap { $0.expected.map(\.key) })
-        let found = transactions.found
-        transactions.found = [:]
-        transactions.inherited = .decided
-        rollForward(register, found, of: &replica, in: &turn)
+        let records = transactions.reportedRecords
+        transactions.reportedRecords = [:]
+        transactions.takeover = .resolved
+        rollForward(register, records, of: &replica, in: &turn)
         _ = transactions.unlock(keys.sorted())
         wake(waiters.parkedKeys, of: &replica, in: &turn)
     }
@@ -81,15 +83,15 @@ extension Leadership {
     /// version. The leader that wrote that key had seen every chosen transaction record, and would have applied the
     /// transaction first.
     private mutating func rollForward(
-        _ register: Register, _ found: [Key: Record], of replica: inout ReplicaState,
+        _ register: Register, _ records: [Key: Record], of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        var held = found
+        var currentRecords = records
         var expected: [Key: Version] = [:]
         var written: Set<Key> = []
         for entry in register.entries {
             let isSuperseded = entry.expected.contains { expectation in
-                let version = held[expectation.key]?.version ?? .zero
+                let version = currentRecords[expectation.key]?.version ?? .zero
                 return version.ballot > register.version.ballot || version < expectation.version
             }
             guard !isSuperseded else { continue }
@@ -97,22 +99,25 @@ extension Leadership {
                 expected[expectation.key] = expectation.version
             }
             for write in entry.writes {
-                if held[write.key]?.version ?? .zero < write.record.version { held[write.key] = write.record }
+                if currentRecords[write.key]?.version ?? .zero < write.record.version {
+                    currentRecords[write.key] = write.record
+                }
                 written.insert(write.key)
             }
         }
-        guard !written.isEmpty else { return writeRegister(of: &replica, in: &turn) }
+        guard !written.isEmpty else { return proposeTransactionRecord(of: &replica, in: &turn) }
         let writes = written.sorted().enumerated().map { offset, key in
             let version = Version(ballot: ballot, sequence: proposals.next + UInt64(offset))
             // A key that was overwritten after the transaction keeps the later value.
             return KeyRecord(
                 key: key,
                 record: Record(
-                    key: key, version: version, value: held[key]?.value, expiresAt: held[key]?.expiresAt ?? 0))
+                    key: key, version: version, value: currentRecords[key]?.value,
+                    expiresAt: currentRecords[key]?.expiresAt ?? 0))
         }
         let entry = Register.Entry(
             expected: expected.sorted { $0.key < $1.key }.map { Register.Expectation(key: $0.key, version: $0.value) },
             writes: writes)
-        begin(entry, .passed, operation: nil, of: &replica, in: &turn)
+        beginTransaction(entry, .passed, operation: nil, of: &replica, in: &turn)
     }
 }

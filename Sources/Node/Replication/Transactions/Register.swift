@@ -12,13 +12,13 @@ extension Register.Entry {
 extension Key {
     /// A placeholder key for the transaction record in a leader's proposals. No client can use it, because clients'
     /// keys are never empty.
-    static let register = Key(unchecked: [])
+    static let transactionRecord = Key(unchecked: [])
 
     /// A placeholder key on which operations wait for the next tick. No client can use it, because clients' keys
     /// contain no NUL.
     static let nextTick = Key(unchecked: [0])
 
-    var isRegister: Bool { bytes.isEmpty }
+    var isTransactionRecord: Bool { bytes.isEmpty }
 }
 
 extension Register {

@@ -6,16 +6,16 @@ struct TransactionLoader {
     private static let shortValueBytes = 4 << 10
 
     private let transaction: Transaction
-    private let wall: UInt64
+    private let wallMilliseconds: UInt64
     /// The keys of the gets in both branches: the branch that runs is not known until all keys are loaded.
     private var readKeys: Set<Key> = []
     private var readBytes = 0
-    private var readValues = 0
+    private var readValueCount = 0
 
-    /// - Parameter wall: the time for evaluating expiry, in milliseconds since 1970.
-    init(_ transaction: Transaction, wall: UInt64) {
+    /// - Parameter wallMilliseconds: the time for evaluating expiry, in milliseconds since 1970.
+    init(_ transaction: Transaction, wallMilliseconds: UInt64) {
         self.transaction = transaction
-        self.wall = wall
+        self.wallMilliseconds = wallMilliseconds
         for case .get(let key) in transaction.then { readKeys.insert(key) }
         for case .get(let key) in transaction.otherwise { readKeys.insert(key) }
     }
@@ -23,7 +23,7 @@ struct TransactionLoader {
     /// Whether the gets loaded so far exceed the transaction's limit.
     var isOverLimit: Bool {
         if let limit = transaction.readLimit, readBytes > Int(limit) { return true }
-        return readBytes > Transaction.maximumReadBytes && readValues > 1
+        return readBytes > Transaction.maximumReadBytes && readValueCount > 1
     }
 
     /// Counts a record towards the read limit, and returns the record to evaluate the transaction with. A long value
@@ -31,9 +31,9 @@ struct TransactionLoader {
     /// must not be stored or sent to a replica.
     mutating func load(_ record: Record, of key: Key) -> Record {
         guard let value = record.value else { return record }
-        if readKeys.contains(key), record.isLive(at: wall) {
+        if readKeys.contains(key), record.isLive(at: wallMilliseconds) {
             readBytes += value.count
-            readValues += 1
+            readValueCount += 1
             return record
         }
         guard value.count > Self.shortValueBytes else { return record }
@@ -45,10 +45,10 @@ struct TransactionLoader {
         // The replacement must be the same number if the long value is a number, which is possible with leading zeros.
         // Zeros are inserted until it differs from all compared values. They neither change a number nor turn other
         // text into a number.
-        var short = Array((Int64(counter: value).map { $0 < 0 ? "\($0)" : "+\($0)" } ?? "x").utf8)
-        while compared.contains(short) { short.insert(UInt8(ascii: "0"), at: 1) }
+        var replacement = Array((Int64(counter: value).map { $0 < 0 ? "\($0)" : "+\($0)" } ?? "x").utf8)
+        while compared.contains(replacement) { replacement.insert(UInt8(ascii: "0"), at: 1) }
         var record = record
-        record.value = short
+        record.value = replacement
         return record
     }
 }

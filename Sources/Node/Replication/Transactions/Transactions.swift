@@ -3,7 +3,7 @@ import KVProtocols
 /// A leader's transactions (rule 12): those in progress, and those left by earlier leaders.
 struct Transactions: Sendable {
     /// A transaction whose writes are not all chosen.
-    struct Open: Sendable {
+    struct OpenTransaction: Sendable {
         let entry: Register.Entry
         /// The client's operation, which waits for the transaction record to be chosen.
         var operation: UInt64?
@@ -14,19 +14,20 @@ struct Transactions: Sendable {
         /// Whether a transaction record that lists this transaction has been sent.
         var isListed = false
         var isChosen = false
-        var chosenWrites = 0
+        var chosenWriteCount = 0
     }
 
     /// The leader's progress in resolving the transaction record left by earlier leaders.
-    enum InheritedRecord: Sendable {
+    enum TakeoverState: Sendable {
         /// Too few members have reported their transaction records. The associated value has the reports so far, by
         /// member index. No key may be read or written.
-        case unread([Int: Register?])
+        case awaitingReports([Int: Register?])
         /// The listed transactions may have been chosen. The leader is querying the records of their keys to find out.
-        case undecided(Register)
+        case resolving(Register)
         /// The inherited transactions are resolved, but this leader's own transaction record is not chosen yet.
-        case decided
-        case settled
+        case resolved
+        /// Nothing remains to be done for the transactions of earlier leaders.
+        case complete
     }
 
     /// The key limit of a transaction record. Once this limit or `maximumBytes` is reached, further transactions wait.
@@ -35,64 +36,65 @@ struct Transactions: Sendable {
     static let maximumKeys = 5_000
     /// The size limit of a transaction record. The size is limited because each transaction record repeats the
     /// unfinished transactions, and a full disk has little space for that.
-    var maximumBytes = MachineSettings().transactionBytes
+    var maximumBytes = MachineSettings().maximumTransactionBytes
 
-    var inherited = InheritedRecord.unread([:])
-    /// The keys of inherited transactions that a read quorum has yet to report, while `inherited` is `.undecided`.
-    var missing: Set<Key> = []
-    var found: [Key: Record] = [:]
+    var takeover = TakeoverState.awaitingReports([:])
+    /// The keys of inherited transactions that a read quorum has yet to report, while `takeover` is `.resolving`.
+    var unreportedKeys: Set<Key> = []
+    /// The newest records of the keys that a read quorum has reported so far.
+    var reportedRecords: [Key: Record] = [:]
     /// The open transactions, in the order of their writes. This is a slice, because they usually finish in that order.
-    private(set) var open: ArraySlice<Open> = []
+    private(set) var open: ArraySlice<OpenTransaction> = []
     /// The total number of keys in `open`. It includes keys that are only read, because the next leader has to query
     /// those too.
-    private var keys = 0
+    private var keyCount = 0
     private(set) var bytes = 0
     /// For each key, the number of unchosen or unresolved transactions that include it.
     private(set) var locks: [Key: Int] = [:]
     /// For each key, the newest write that has not been proposed to the members yet.
-    var held: [Key: Record] = [:]
+    var withheldWrites: [Key: Record] = [:]
     /// This leader's newest transaction record.
-    var register: Register?
+    var newestRecord: Register?
     /// This leader's newest transaction record that is on a write quorum.
-    var lastChosen: Register?
+    var lastChosenRecord: Register?
     /// Whether a transaction record is in flight.
-    var isInFlight = false
+    var isRecordInFlight = false
     /// The members whose transaction record is corrupt, or lists transactions that the other members may not know. This
     /// leader's next transaction record replaces the records of these members.
-    var outdated: Electorate.Set = 0
+    var outdatedMembers: Electorate.Set = 0
     /// When the last transaction ended.
     var idleSince: UInt64 = 0
 
-    var hasLocks: Bool { !locks.isEmpty || isUnread }
+    var hasLocks: Bool { !locks.isEmpty || isAwaitingReports }
 
-    var isUnread: Bool { if case .unread = inherited { true } else { false } }
+    var isAwaitingReports: Bool { if case .awaitingReports = takeover { true } else { false } }
 
     /// Whether this leader has resolved the transactions of earlier leaders.
-    var isDecided: Bool {
-        switch inherited {
-        case .unread, .undecided: false
-        case .decided, .settled: true
+    var areInheritedResolved: Bool {
+        switch takeover {
+        case .awaitingReports, .resolving: false
+        case .resolved, .complete: true
         }
     }
 
-    var isSettled: Bool { if case .settled = inherited { true } else { false } }
+    var isTakeoverComplete: Bool { if case .complete = takeover { true } else { false } }
 
     /// The keys of every transaction that a later leader may find in a transaction record. The tombstones of these keys
     /// must be kept, because a missing key would make a chosen transaction look as if it had never been chosen.
     /// O(keys).
     var referencedKeys: Set<Key> {
-        var named: Set<Key> = []
-        for entries in [open.map(\.entry), register?.entries ?? [], lastChosen?.entries ?? []] {
-            for entry in entries { named.formUnion(entry.expected.lazy.map(\.key)) }
+        var referenced: Set<Key> = []
+        for entries in [open.map(\.entry), newestRecord?.entries ?? [], lastChosenRecord?.entries ?? []] {
+            for entry in entries { referenced.formUnion(entry.expected.lazy.map(\.key)) }
         }
-        return named
+        return referenced
     }
 
-    var isFull: Bool { keys >= Self.maximumKeys || bytes >= maximumBytes }
+    var isFull: Bool { keyCount >= Self.maximumKeys || bytes >= maximumBytes }
 
-    mutating func add(_ transaction: Open) {
+    mutating func add(_ transaction: OpenTransaction) {
         open.append(transaction)
-        keys += transaction.entry.expected.count
+        keyCount += transaction.entry.expected.count
         bytes += transaction.entry.bytes
     }
 
@@ -104,21 +106,21 @@ struct Transactions: Sendable {
             if open[middle].writes.upperBound <= sequence { index = middle + 1 } else { end = middle }
         }
         guard index < open.endIndex, open[index].writes.contains(sequence) else { return false }
-        open[index].chosenWrites += 1
-        guard open[index].chosenWrites == open[index].writes.count else { return false }
+        open[index].chosenWriteCount += 1
+        guard open[index].chosenWriteCount == open[index].writes.count else { return false }
         let entry = (index == open.startIndex ? open.removeFirst() : open.remove(at: index)).entry
         // Copy the remaining transactions from time to time, because a slice keeps removed elements alive.
         if open.count <= open.startIndex { open = ArraySlice(Array(open)) }
-        keys -= entry.expected.count
+        keyCount -= entry.expected.count
         bytes -= entry.bytes
         return true
     }
 
-    mutating func listAll() {
+    mutating func markAllListed() {
         for index in open.indices { open[index].isListed = true }
     }
 
-    mutating func choose(_ index: Int) {
+    mutating func markChosen(_ index: Int) {
         open[index].isChosen = true
         open[index].operation = nil
     }
@@ -135,7 +137,7 @@ struct Transactions: Sendable {
         return abandoned
     }
 
-    func isLocked(_ key: Key) -> Bool { hasLocks && (isUnread || locks[key] != nil) }
+    func isLocked(_ key: Key) -> Bool { hasLocks && (isAwaitingReports || locks[key] != nil) }
 
     mutating func lock(_ keys: some Sequence<Key>) {
         for key in keys { locks[key, default: 0] += 1 }
@@ -144,34 +146,39 @@ struct Transactions: Sendable {
     /// Releases one lock on each key, and returns the keys that are no longer locked.
     mutating func unlock(_ keys: some Sequence<Key>) -> [Key] {
         keys.filter { key in
-            let left = (locks[key] ?? 1) - 1
-            locks[key] = left > 0 ? left : nil
-            return left <= 0
+            let remaining = (locks[key] ?? 1) - 1
+            locks[key] = remaining > 0 ? remaining : nil
+            return remaining <= 0
         }
     }
 
     func checkInvariants(proposals: Proposals) -> [String] {
         var check = Invariants()
-        let last = register?.version.sequence ?? 0
+        let last = newestRecord?.version.sequence ?? 0
         check.require(
-            isInFlight == (last >= proposals.firstUnchosen && last < proposals.next && !proposals.isChosen(last)),
+            isRecordInFlight == (last >= proposals.firstUnchosen && last < proposals.next && !proposals.isChosen(last)),
             else: "the register and its proposal disagree on whether it is in flight")
-        if open.isEmpty, locks.isEmpty, held.isEmpty, keys == 0, bytes == 0 { return check.violations }
-        var (named, size, locked) = (0, 0, 0)
+        if open.isEmpty, locks.isEmpty, withheldWrites.isEmpty, keyCount == 0, bytes == 0 { return check.violations }
+        var (openKeyCount, size, locked) = (0, 0, 0)
         for transaction in open {
-            named += transaction.entry.expected.count
+            openKeyCount += transaction.entry.expected.count
             size += transaction.entry.bytes
             guard !transaction.isChosen else { continue }
             locked += transaction.entry.expected.count
-            check.require(isInFlight, else: "a transaction waits although no register is in flight")
+            check.require(isRecordInFlight, else: "a transaction waits although no register is in flight")
             check.require(
-                transaction.writes.allSatisfy { proposals.retained.contains($0) && proposals[$0].part == .held },
+                transaction.writes.allSatisfy {
+                    proposals.retained.contains($0) && proposals[$0].transactionRole == .held
+                },
                 else: "a write was released before its transaction was chosen")
         }
-        check.require(named == keys && size == bytes, else: "the register's size does not match its transactions")
         check.require(
-            !isDecided || locks.values.reduce(0, +) == locked, else: "the locks do not match the unchosen transactions")
-        check.require(held.keys.allSatisfy { locks[$0] != nil }, else: "the key of a held write is not locked")
+            openKeyCount == keyCount && size == bytes, else: "the register's size does not match its transactions")
+        check.require(
+            !areInheritedResolved || locks.values.reduce(0, +) == locked,
+            else: "the locks do not match the unchosen transactions")
+        check.require(
+            withheldWrites.keys.allSatisfy { locks[$0] != nil }, else: "the key of a held write is not locked")
         return check.violations
     }
 }

@@ -5,7 +5,7 @@ import KVProtocols
 ///
 /// Proposals are reported in sequence order, regardless of the order in which they were chosen, so a single version
 /// identifies a watcher's position. The log is bounded; older changes are recovered from the node's recent changes
-/// (`Leadership.recover`).
+/// (`Leadership.extendLog`).
 struct ChangeLog: Sendable {
     static let maximumEntries = 1_024
     /// The limit for the total size of keys and values. The newest entry is kept regardless of its size.
@@ -13,17 +13,18 @@ struct ChangeLog: Sendable {
     /// The time in milliseconds without a watch request after which the watchers are assumed to be gone.
     static let idleTimeout: UInt64 = 30_000
 
-    /// The version after which the log starts. The log contains every chosen change after this version, up to `next`.
-    private(set) var floor: Version
+    /// The version after which the log starts. The log contains every chosen change after this version, up to
+    /// `nextSequence`.
+    private(set) var startVersion: Version
     /// The changes in ascending order of versions.
     private var entries: [ChosenChange] = []
     private var bytes = 0
     /// The sequence number of the next proposal to report. All earlier proposals are chosen.
-    private(set) var next: UInt64
+    private(set) var nextSequence: UInt64
     /// The last proposal made before the log was created. Nothing is reported until all proposals up to it are chosen,
     /// because they replaced records that can no longer be reported.
-    let silentUpTo: UInt64
-    private(set) var requestedAt: UInt64
+    let lastSequenceBeforeCreation: UInt64
+    private(set) var lastRequestAt: UInt64
     private var prefixes = WatchedPrefixes()
     /// The versions that watchers have presented with the ballot of a later leader, of which this leader knows nothing.
     /// Each is mapped to the confirmation round that will show whether that later leader exists.
@@ -32,31 +33,33 @@ struct ChangeLog: Sendable {
     /// Whether the log has no watchers yet, and exists only to continue the previous leader's log if that log arrives.
     var isProvisional = false
     /// The last version of each earlier leader whose log this one continues.
-    private var ends: [Version] = []
-    private static let maximumEnds = 16
+    private var predecessorEnds: [Version] = []
+    private static let maximumPredecessorCount = 16
 
     /// - Parameters:
     ///   - ballot: the leader's ballot.
-    ///   - next: the leader's first unchosen proposal, or its next proposal if all are chosen.
+    ///   - nextSequence: the leader's first unchosen proposal, or its next proposal if all are chosen.
     ///   - proposed: the leader's last proposal.
-    init(ballot: Ballot, next: UInt64, proposed: UInt64, now: UInt64) {
-        floor = Version(ballot: ballot, sequence: proposed)
-        self.next = next
-        silentUpTo = proposed
-        requestedAt = now
+    init(ballot: Ballot, nextSequence: UInt64, proposed: UInt64, now: UInt64) {
+        startVersion = Version(ballot: ballot, sequence: proposed)
+        self.nextSequence = nextSequence
+        lastSequenceBeforeCreation = proposed
+        lastRequestAt = now
     }
 
-    var isSilent: Bool { next <= silentUpTo }
+    var awaitsEarlierProposals: Bool { nextSequence <= lastSequenceBeforeCreation }
 
     /// Records a watch request for the keys with this prefix.
-    mutating func watch(_ prefix: [UInt8], now: UInt64) {
+    mutating func recordWatchRequest(_ prefix: [UInt8], now: UInt64) {
         // Looking for unwatched prefixes once a second is enough.
-        if now / 1_000 != requestedAt / 1_000 { prefixes.forget(unwatchedSince: now - min(now, Self.idleTimeout)) }
-        requestedAt = now
-        prefixes.watch(prefix, floor: floor, now: now)
+        if now / 1_000 != lastRequestAt / 1_000 {
+            prefixes.removePrefixes(unwatchedSince: now - min(now, Self.idleTimeout))
+        }
+        lastRequestAt = now
+        prefixes.watch(prefix, floor: startVersion, now: now)
     }
 
-    mutating func checkLaterLeader(_ version: Version, until round: UInt64) {
+    mutating func beginLaterLeaderCheck(_ version: Version, until round: UInt64) {
         if unverifiedVersions.count >= Self.maximumUnverifiedVersions { unverifiedVersions = [:] }
         unverifiedVersions[version] = round
     }
@@ -65,38 +68,40 @@ struct ChangeLog: Sendable {
     /// request only.
     mutating func endLaterLeaderCheck(of version: Version) { unverifiedVersions[version] = nil }
 
-    /// Appends the proposal `next`, which has been chosen. `change` is `nil` for a renewal that left the value
+    /// Appends the proposal `nextSequence`, which has been chosen. `change` is `nil` for a renewal that left the value
     /// unchanged, or if the proposal's record was already reported or replaced.
     mutating func appendChosen(_ change: ChosenChange?) {
-        next += 1
+        nextSequence += 1
         // Writes to probe keys are left out, because their large values would displace the changes that watchers still
         // need.
-        guard let change, change.record.version > floor, !change.key.isProbe else { return }
+        guard let change, change.record.version > startVersion, !change.key.isProbe else { return }
         entries.append(change)
         bytes += change.bytes
         trim()
     }
 
     /// Prepends older changes, which must be in ascending order. If they fit, the log then starts at `version`.
-    mutating func recover(_ older: [ChosenChange], downTo version: Version) {
+    mutating func prepend(_ older: [ChosenChange], downTo version: Version) {
         entries.insert(contentsOf: older, at: 0)
         bytes += older.reduce(0) { $0 + $1.bytes }
-        floor = version
+        startVersion = version
         trim()
     }
 
     /// Prepends the log of the previous leader, which must have been the last to commit anything before `ballot`.
     mutating func inherit(_ history: ChangeHistory, under ballot: Ballot) {
         isProvisional = false
-        guard floor <= Version(ballot: ballot, sequence: 0), history.floor < floor else { return }
-        ends = history.ends
-        recover(history.changes.filter { $0.record.version <= floor }, downTo: history.floor)
+        guard startVersion <= Version(ballot: ballot, sequence: 0), history.floor < startVersion else { return }
+        predecessorEnds = history.ends
+        prepend(history.changes.filter { $0.record.version <= startVersion }, downTo: history.floor)
     }
 
     /// The newest changes that fit in about `maximumBytes` on the wire, for the next leader.
     func history(under ballot: Ballot, maximumBytes: Int) -> ChangeHistory {
-        let ends = Array((ends + [Version(ballot: ballot, sequence: next - 1)]).suffix(Self.maximumEnds))
-        var floor = ends.count < Self.maximumEnds ? floor : max(floor, ends[0])
+        let ends = Array(
+            (predecessorEnds + [Version(ballot: ballot, sequence: nextSequence - 1)]).suffix(
+                Self.maximumPredecessorCount))
+        var floor = ends.count < Self.maximumPredecessorCount ? startVersion : max(startVersion, ends[0])
         var bytes = 0
         for entry in entries.reversed() where bytes <= maximumBytes {
             bytes += entry.bytes + 16
@@ -106,9 +111,9 @@ struct ChangeLog: Sendable {
     }
 
     /// Whether a version of an earlier leader falls in a gap between two inherited logs, where no change was committed.
-    func skips(_ version: Version) -> Bool {
-        guard let first = ends.first, version > first else { return false }
-        return !ends.contains { $0.ballot == version.ballot && $0 >= version }
+    func isInGap(_ version: Version) -> Bool {
+        guard let first = predecessorEnds.first, version > first else { return false }
+        return !predecessorEnds.contains { $0.ballot == version.ballot && $0 >= version }
     }
 
     /// Drops the oldest entries if the log exceeds its limits. A quarter is dropped at a time, because removing one
@@ -122,10 +127,10 @@ struct ChangeLog: Sendable {
             entries.count - dropped > ChangeLog.maximumEntries * 3 / 4 || bytes > ChangeLog.maximumBytes * 3 / 4
         {
             bytes -= entries[dropped].bytes
-            prefixes.keep(entries[dropped])
+            prefixes.retainIfWatched(entries[dropped])
             dropped += 1
         }
-        floor = max(floor, entries[dropped - 1].record.version)
+        startVersion = max(startVersion, entries[dropped - 1].record.version)
         entries.removeFirst(dropped)
     }
 
@@ -145,9 +150,9 @@ struct ChangeLog: Sendable {
         return (entries[low..<end], end == entries.count)
     }
 
-    /// The changes of a watched prefix that were trimmed from the log: those after `version` and up to `floor`. Returns
-    /// `nil` if a change may be missing.
+    /// The changes of a watched prefix that were trimmed from the log: those after `version` and up to `startVersion`.
+    /// Returns `nil` if a change may be missing.
     func droppedChanges(of prefix: [UInt8], after version: Version) -> [ChosenChange]? {
-        prefixes.changes(of: prefix, after: version, upTo: floor)
+        prefixes.changes(of: prefix, after: version, upTo: startVersion)
     }
 }

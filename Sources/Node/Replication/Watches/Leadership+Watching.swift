@@ -28,9 +28,9 @@ extension Leadership {
         after version: Version?, prefix: [UInt8], limit: Int, of replica: inout ReplicaState, now: UInt64,
         store: some ReplicaStore
     ) -> Changes {
-        guard isComplete, transactions.isSettled else { return .notYet }
+        guard knowsAllKeys, transactions.isTakeoverComplete else { return .notYet }
         beginLog(now: now)
-        log?.watch(prefix, now: now)
+        changeLog?.recordWatchRequest(prefix, now: now)
         if let version, version.ballot > ballot,
             let response = checkLaterLeader(version, heartbeatInterval: replica.settings.heartbeatInterval, now: now)
         {
@@ -38,25 +38,28 @@ extension Leadership {
         }
         // Copy only the numbers, not the log. While a copy of the log exists, the next change to the log would copy all
         // its entries.
-        guard let (next, floor) = log.map({ ($0.next, $0.floor) }), log?.isSilent == false else { return .notYet }
+        guard let (next, floor) = changeLog.map({ ($0.nextSequence, $0.startVersion) }),
+            changeLog?.awaitsEarlierProposals == false
+        else { return .notYet }
         let newest = Version(ballot: ballot, sequence: next - 1)
         guard let version else { return .reported([], upTo: newest) }
         // If the watcher's version is newer than the log, no leader has reported it: neither this leader nor a later
         // one.
         guard version <= newest else { return .lost(upTo: newest) }
-        if version.ballot < ballot, log?.skips(version) == true { return .lost(upTo: newest) }
-        let dropped = version < floor ? log?.droppedChanges(of: prefix, after: version) : []
+        if version.ballot < ballot, changeLog?.isInGap(version) == true { return .lost(upTo: newest) }
+        let dropped = version < floor ? changeLog?.droppedChanges(of: prefix, after: version) : []
         if dropped == nil {
-            switch recover(after: version, downFrom: floor, of: &replica, store: store) {
+            switch extendLog(after: version, downFrom: floor, of: &replica, store: store) {
             case .absent:
-                let isPending = replica.logTransfer.isPending(replica.electorate, lost: replica.lost)
-                return isPending && now < since + LogTransfer.timeout ? .notYet : .lost(upTo: newest)
+                let isPending = replica.logTransfer.isLogPending(
+                    replica.electorate, disconnected: replica.disconnectedPeers)
+                return isPending && now < electedAt + LogTransfer.timeout ? .notYet : .lost(upTo: newest)
             case .corrupt, .unreadable: return .notYet
             case .found: break
             }
         }
-        guard let (changes, areAll) = log?.changes(after: version, limit: limit) else { return .notYet }
-        let upTo = areAll ? max(version, newest) : changes.last?.record.version ?? version
+        guard let (changes, includesAll) = changeLog?.changes(after: version, limit: limit) else { return .notYet }
+        let upTo = includesAll ? max(version, newest) : changes.last?.record.version ?? version
         return .reported((dropped ?? []) + changes, upTo: upTo)
     }
 
@@ -68,55 +71,58 @@ extension Leadership {
     /// - Returns: the response for the watcher, or `nil` if the version is proven invalid.
     private mutating func checkLaterLeader(_ version: Version, heartbeatInterval: UInt64, now: UInt64) -> Changes? {
         guard now < confirmation.confirmedAt + 4 * heartbeatInterval else { return .notLeading }
-        if let round = log?.unverifiedVersions[version] {
+        if let round = changeLog?.unverifiedVersions[version] {
             guard confirmation.confirmedRound >= round else { return .notYet }
-            log?.endLaterLeaderCheck(of: version)
+            changeLog?.endLaterLeaderCheck(of: version)
             return nil
         }
-        let round = confirmation.request()
-        log?.checkLaterLeader(version, until: round)
+        let round = confirmation.requestRound()
+        changeLog?.beginLaterLeaderCheck(version, until: round)
         return .notYet
     }
 
     /// Extends the log back to `version`, using the recent changes that this node stored as a follower. The result is
     /// `.absent` if a change may be missing, or there are too many changes.
     /// - Parameter floor: the version at which the log starts now.
-    private mutating func recover(
+    private mutating func extendLog(
         after version: Version, downFrom floor: Version, of replica: inout ReplicaState, store: some ReplicaStore
     ) -> Found<Void> {
-        let recent = replica.recent
+        let recent = replica.recentChanges
         guard recent.hasAllChanges(after: version, under: ballot) else { return .absent }
-        let changed = recent.changed(after: version)
+        let changed = recent.changedKeys(after: version)
         guard changed.reduce(0, { $0 + $1.versions.count }) <= ChangeLog.maximumEntries else { return .absent }
-        let kept = recent.records.kept(after: version)
+        let recentRecords = recent.records.entriesByVersion(after: version)
         var found: [ChosenChange] = []
         for change in changed {
             guard !change.hasDecreased else { return .absent }
             let entries: [RecentRecords.Entry]
-            switch self.entries(change.key, change.versions, kept: kept, of: &replica, store: store) {
+            switch self.loadEntries(
+                change.key, change.versions, recentRecords: recentRecords, of: &replica, store: store)
+            {
             case .found(let all): entries = all
             case .absent: return .absent
             case .corrupt: return .corrupt
             case .unreadable: return .unreadable
             }
-            guard let chosen = chosen(of: entries, me: replica.me) else { return .absent }
+            guard let chosen = effectiveRecords(of: entries, me: replica.localNode) else { return .absent }
             found += chosen.filter { $0.version <= floor }.map { ChosenChange(key: change.key, record: $0) }
         }
         found.sort { $0.record.version < $1.record.version }
-        log?.recover(found, downTo: version)
-        guard let reached = log?.floor, reached <= version else { return .absent }
+        changeLog?.prepend(found, downTo: version)
+        guard let newFloor = changeLog?.startVersion, newFloor <= version else { return .absent }
         return .found(())
     }
 
-    /// Returns the records for these versions of one key, in ascending order. They come from `kept`, and the newest may
-    /// come from the store. The result is `.absent` if a record is no longer available.
-    private func entries(
-        _ key: Key, _ versions: [Version], kept: [Version: RecentRecords.Entry], of replica: inout ReplicaState,
+    /// Returns the records for these versions of one key, in ascending order. They come from `recentRecords`, and the
+    /// newest may come from the store. The result is `.absent` if a record is no longer available.
+    private func loadEntries(
+        _ key: Key, _ versions: [Version], recentRecords: [Version: RecentRecords.Entry],
+        of replica: inout ReplicaState,
         store: some ReplicaStore
     ) -> Found<[RecentRecords.Entry]> {
         var entries: [RecentRecords.Entry] = []
         for (index, version) in versions.enumerated() {
-            if let entry = kept[version] {
+            if let entry = recentRecords[version] {
                 entries.append(entry)
                 continue
             }
@@ -151,14 +157,14 @@ extension Leadership {
     /// The only records that never took effect are those newer than the restamped version. If another leader wrote the
     /// successor, this node cannot determine which record that leader based it on, unless both records have the same
     /// value.
-    private func chosen(of entries: [RecentRecords.Entry], me: NodeID) -> [Record]? {
+    private func effectiveRecords(of entries: [RecentRecords.Entry], me: NodeID) -> [Record]? {
         var chosen: [Record] = []
         var later: RecentRecords.Entry?
         for entry in entries.reversed() {
             let record = entry.record
             if let later {
                 var successor = later.record.version
-                if case .settled(let original) = later.origin { successor = original }
+                if case .restamped(let original) = later.origin { successor = original }
                 if record.version > successor { continue }
                 if successor.ballot != record.version.ballot, !record.hasContent(sameAs: later.record) {
                     guard case .written = later.origin, later.record.version.ballot.node == me else { return nil }
@@ -173,47 +179,54 @@ extension Leadership {
     // MARK: - The change log
 
     private mutating func beginLog(now: UInt64) {
-        if log == nil {
-            log = ChangeLog(ballot: ballot, next: proposals.firstUnchosen, proposed: proposals.next - 1, now: now)
+        if changeLog == nil {
+            changeLog = ChangeLog(
+                ballot: ballot, nextSequence: proposals.firstUnchosen, proposed: proposals.next - 1, now: now)
         }
-        log?.isProvisional = false
+        changeLog?.isProvisional = false
     }
 
     /// Starts the log before the first proposal, so that it can continue the previous leader's log.
-    mutating func expectLog(of replica: inout ReplicaState) {
+    mutating func beginProvisionalLog(of replica: inout ReplicaState) {
         replica.logTransfer.follow(ballot)
         guard replica.logTransfer.isEnabled else { return }
-        beginLog(now: since)
-        log?.isProvisional = true
+        beginLog(now: electedAt)
+        changeLog?.isProvisional = true
         inheritLog(of: &replica)
     }
 
+    /// Prepends the previous leader's log to this leader's log, if it has arrived and leaves no gap.
     mutating func inheritLog(of replica: inout ReplicaState) {
-        if let history = replica.logTransfer.takeHistory(replica.electorate) { log?.inherit(history, under: ballot) }
+        if let history = replica.logTransfer.takeHistory(replica.electorate) {
+            changeLog?.inherit(history, under: ballot)
+        }
     }
 
     /// Saves the log for the next leader, unless a proposal that the log lacks could still be committed.
-    func retireLog(of replica: inout ReplicaState) {
-        guard replica.logTransfer.isEnabled, let log, !log.isProvisional, log.next == proposals.next else { return }
+    func saveLogForNextLeader(of replica: inout ReplicaState) {
+        guard replica.logTransfer.isEnabled, let changeLog, !changeLog.isProvisional,
+            changeLog.nextSequence == proposals.next
+        else { return }
         // The limit is lower with more partitions, because all their logs share the same links during a shutdown.
-        replica.logTransfer.retire(
-            log.history(under: ballot, maximumBytes: replica.settings.recentChanges * 128),
+        replica.logTransfer.saveLog(
+            changeLog.history(under: ballot, maximumBytes: replica.settings.recentChanges * 128),
             epoch: replica.state.membership.epoch)
     }
 
     /// Appends the chosen changes to the log, up to the first unchosen proposal. A transaction's changes are appended
     /// once all of them are chosen. Returns whether the log advanced.
     mutating func logChosenChanges() -> Bool {
-        guard let first = log?.next else { return false }
+        guard let first = changeLog?.nextSequence else { return false }
         var start = first
         while start < proposals.firstUnchosen {
             let end = start + UInt64(proposals[start].groupSize)
             guard end <= proposals.firstUnchosen else { break }
-            let transaction = proposals[start].part == .none ? nil : proposals[start].record?.version
+            let transaction = proposals[start].transactionRole == .none ? nil : proposals[start].record?.version
             for sequence in start..<end {
                 let proposal = proposals[sequence]
-                let record: Record? = proposal.isSilent ? nil : proposal.record
-                log?.appendChosen(record.map { ChosenChange(key: proposal.key, record: $0, transaction: transaction) })
+                let record: Record? = proposal.isRenewal ? nil : proposal.record
+                changeLog?.appendChosen(
+                    record.map { ChosenChange(key: proposal.key, record: $0, transaction: transaction) })
                 proposals.dropRecord(sequence)
             }
             start = end
@@ -221,9 +234,9 @@ extension Leadership {
         return start > first
     }
 
-    mutating func forgetLogIfUnwatched(now: UInt64) {
-        let timeout = log?.isProvisional == true ? LogTransfer.timeout : ChangeLog.idleTimeout
-        if let requestedAt = log?.requestedAt, now >= requestedAt + timeout { log = nil }
+    mutating func dropLogIfUnwatched(now: UInt64) {
+        let timeout = changeLog?.isProvisional == true ? LogTransfer.timeout : ChangeLog.idleTimeout
+        if let requestedAt = changeLog?.lastRequestAt, now >= requestedAt + timeout { changeLog = nil }
     }
 }
 

@@ -27,51 +27,57 @@ struct LogTransfer: Sendable {
     var isEnabled = false
     /// The ballot of the latest leader that this replica followed. The replica has stored nothing for a later leader.
     /// Unlike the promise, this ballot is not raised by a failed election.
-    private var followed: Ballot
-    private var retired: (history: ChangeHistory, epoch: UInt64)?
+    private var followedBallot: Ballot
+    /// The log that this node saved when it stepped down as the leader, and the epoch at that time.
+    private var savedLog: (history: ChangeHistory, epoch: UInt64)?
     private var election: Election?
 
+    /// What the replicas reported during this node's latest election.
     private struct Election {
         let ballot: Ballot
         let predecessor: NodeID
-        var followed: [NodeID: Ballot] = [:]
+        var followedBallots: [NodeID: Ballot] = [:]
         var history: ChangeHistory?
         var isHistoryTaken = false
 
+        /// Whether every write quorum contains a replica that followed no leader later than `last`.
         func directlyFollows(_ last: Ballot, _ electorate: Electorate) -> Bool {
             var witnesses: Electorate.Set = 0
-            for (node, leader) in followed where leader <= last { witnesses |= electorate.bit(of: node) }
+            for (node, leader) in followedBallots where leader <= last { witnesses |= electorate.bit(of: node) }
             return electorate.intersectsEveryWriteQuorum(witnesses)
         }
     }
 
     /// - Parameter promised: an upper bound for the ballots that this replica followed before it restarted.
-    init(promised: Ballot) { followed = promised }
+    init(promised: Ballot) { followedBallot = promised }
 
     /// Records that this replica follows `leader`, which may be this node. Must be called before anything is stored for
     /// that leader.
     mutating func follow(_ leader: Ballot) {
-        guard leader > followed else { return }
-        (followed, retired) = (leader, nil)
+        guard leader > followedBallot else { return }
+        (followedBallot, savedLog) = (leader, nil)
         if election?.ballot != leader { election = nil }
     }
 
-    mutating func retire(_ history: ChangeHistory, epoch: UInt64) { retired = (history, epoch) }
+    mutating func saveLog(_ history: ChangeHistory, epoch: UInt64) { savedLog = (history, epoch) }
 
     /// Returns the message that accompanies a promise: the last leader that this replica followed, and any log that it
     /// saved as that leader.
-    func report(under membership: Membership) -> Message { .predecessor(followed, history(under: membership)) }
+    func predecessorMessage(under membership: Membership) -> Message {
+        .predecessor(followedBallot, history(under: membership))
+    }
 
     mutating func beginElection(_ ballot: Ballot, under membership: Membership) {
         guard isEnabled else { return }
-        election = Election(ballot: ballot, predecessor: followed.node)
-        receive(followed, history(under: membership), from: ballot.node, for: ballot)
+        election = Election(ballot: ballot, predecessor: followedBallot.node)
+        receive(followedBallot, history(under: membership), from: ballot.node, for: ballot)
     }
 
+    /// Records what `node` reported with its promise for `ballot`: the last leader that it followed, and any saved log.
     mutating func receive(_ leader: Ballot, _ history: ChangeHistory?, from node: NodeID, for ballot: Ballot) {
         guard var current = election, current.ballot == ballot else { return }
         // Keep the lowest ballot, because a repeated promise can report the new leader itself.
-        current.followed[node] = min(leader, current.followed[node] ?? leader)
+        current.followedBallots[node] = min(leader, current.followedBallots[node] ?? leader)
         if !current.isHistoryTaken, let end = history?.ends.last, end.ballot < ballot,
             end > current.history?.ends.last ?? .zero
         {
@@ -81,10 +87,10 @@ struct LogTransfer: Sendable {
     }
 
     /// Whether a usable log may still arrive from the reachable replicas.
-    func isPending(_ electorate: Electorate, lost: [NodeID]) -> Bool {
+    func isLogPending(_ electorate: Electorate, disconnected: [NodeID]) -> Bool {
         guard let election, !election.isHistoryTaken else { return false }
         return electorate.nodes.contains { node in
-            election.followed[node] == nil && !lost.contains(node)
+            election.followedBallots[node] == nil && !disconnected.contains(node)
                 && (election.history != nil || node == election.predecessor)
         }
     }
@@ -102,24 +108,27 @@ struct LogTransfer: Sendable {
 
     /// Whether this node's election proves that nothing was committed since `end`. The result is `nil` while
     /// outstanding responses could still prove it.
-    func directlyFollows(_ end: LeadershipEnd, in membership: Membership, _ electorate: Electorate, lost: [NodeID])
+    func directlyFollows(
+        _ end: EndedLeadership, in membership: Membership, _ electorate: Electorate, disconnected: [NodeID]
+    )
         -> Bool?
     {
-        guard let election, end.ballot < election.ballot, Self.intersects(membership, epoch: end.epoch) else {
+        guard let election, end.ballot < election.ballot, Self.quorumsIntersect(membership, epoch: end.epoch) else {
             return false
         }
         if election.directlyFollows(end.ballot, electorate) { return true }
-        return electorate.nodes.contains { election.followed[$0] == nil && !lost.contains($0) } ? nil : false
+        return electorate.nodes.contains { election.followedBallots[$0] == nil && !disconnected.contains($0) }
+            ? nil : false
     }
 
     private func history(under membership: Membership) -> ChangeHistory? {
-        guard let retired, Self.intersects(membership, epoch: retired.epoch) else { return nil }
-        return retired.history
+        guard let savedLog, Self.quorumsIntersect(membership, epoch: savedLog.epoch) else { return nil }
+        return savedLog.history
     }
 
     /// Whether the quorums of `membership` intersect those of the membership numbered `epoch`. They do only if the two
     /// memberships are the same or consecutive, and never if `membership` comes from a recovery.
-    private static func intersects(_ membership: Membership, epoch: UInt64) -> Bool {
+    private static func quorumsIntersect(_ membership: Membership, epoch: UInt64) -> Bool {
         membership.epoch &- epoch <= 1 && membership.previousQuorum != .recovery
     }
 }

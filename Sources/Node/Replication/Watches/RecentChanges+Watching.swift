@@ -2,8 +2,8 @@ import KVProtocols
 
 /// Support for watches: determines whether this node has every change since a version, and lists those changes.
 extension RecentChanges {
-    /// Clears the list when the partition's records are wiped. No changes can be reported until `begin` is called,
-    /// because until then records may be chosen and purged without this node.
+    /// Clears the list when the partition's records are wiped. No changes can be reported until `beginBallot` is
+    /// called, because until then records may be chosen and purged without this node.
     mutating func wipe() {
         self = RecentChanges(capacity: capacity)
     }
@@ -12,38 +12,42 @@ extension RecentChanges {
     ///
     /// After a wipe, the list is complete again from this ballot on: this node stores every later write, and no later
     /// tombstone is purged before this node has stored it.
-    mutating func begin(_ ballot: Ballot) {
-        if let incomplete = unseen.endLeading(isComplete: false) { forget(before: incomplete) }
+    mutating func beginBallot(_ ballot: Ballot) {
+        if let incomplete = unseenChanges.clearWritesBeforeSync(isComplete: false) {
+            markIncomplete(before: incomplete)
+        }
         if completeAfter == nil { completeAfter = Version(ballot: ballot, sequence: 0) }
     }
 
     /// Records that this node, as the leader, now knows the chosen record of every key. Must be called at that moment.
-    mutating func complete() { _ = unseen.endLeading(isComplete: true) }
+    mutating func recordSyncCompleted() { _ = unseenChanges.clearWritesBeforeSync(isComplete: true) }
 
     /// Marks the history before this ballot as incomplete, because a change may have been chosen that the current
     /// members have not seen.
-    mutating func forget(before ballot: Ballot) {
+    mutating func markIncomplete(before ballot: Ballot) {
         guard let complete = completeAfter else { return }
         completeAfter = max(complete, Version(ballot: ballot, sequence: 0))
     }
 
     /// Marks the history up to this version as incomplete, because it contains transactions. The list does not record
     /// which changes belong together, so watches cannot resume from older positions.
-    mutating func forget(upTo version: Version) {
+    mutating func markIncomplete(upTo version: Version) {
         if let complete = completeAfter { completeAfter = max(complete, version) }
     }
 
     /// Records a version that this node missed: other members had it when this node was elected under `ballot`, while
     /// this node had an older version of the key.
-    mutating func learn(_ version: Version, under ballot: Ballot) {
+    mutating func recordMissedVersion(_ version: Version, under ballot: Ballot) {
         guard let complete = completeAfter, version > complete, version.ballot < ballot else { return }
-        if !unseen.learn(version, completeAfter: complete) { forget(before: ballot) }
+        if !unseenChanges.addVersion(version, completeAfter: complete) { markIncomplete(before: ballot) }
     }
 
     /// Records that this node, leading under `ballot`, writes the key before it knows the other members' versions.
-    /// - Parameter held: this node's version of the key before the write.
-    mutating func writeUnread(_ key: Key, over held: Version, under ballot: Ballot) {
-        if !unseen.write(key, over: held, under: ballot) { forget(before: ballot) }
+    /// - Parameter previousVersion: this node's version of the key before the write.
+    mutating func recordUnreadWrite(_ key: Key, over previousVersion: Version, under ballot: Ballot) {
+        if !unseenChanges.addWriteBeforeSync(key, over: previousVersion, under: ballot) {
+            markIncomplete(before: ballot)
+        }
     }
 
     struct ChangedKey {
@@ -56,9 +60,9 @@ extension RecentChanges {
     }
 
     /// The keys with a change after `version`, ascending. O(capacity).
-    func changed(after version: Version) -> [ChangedKey] {
+    func changedKeys(after version: Version) -> [ChangedKey] {
         var found: [Key: (versions: Set<Version>, highest: Version, hasDecreased: Bool)] = [:]
-        for part in [older, newer] {
+        for part in [changesBeforeMark, changesSinceMark] {
             for change in part {
                 let higher = [change.before, change.after].compactMap { $0 }.filter { $0 > version }
                 var entry = found[change.key] ?? ([], .zero, false)
@@ -86,17 +90,18 @@ extension RecentChanges {
     ///   unless it was that leader's last change. A later leader could have overwritten such a last change without a
     ///   trace, so the result is `false` if a later leader, other than this node, made any change.
     /// - A change that was never overwritten. This node found it when it compared every key.
-    /// - A change that this node overwrote during that comparison, without reading it. Such changes are in `unseen`.
+    /// - A change that this node overwrote during that comparison, without reading it. Such changes are in
+    ///   `unseenChanges`.
     func hasAllChanges(after version: Version, under ballot: Ballot) -> Bool {
         guard let complete = completeAfter, version >= complete else { return false }
         var stored: Set<Version> = []
-        for change in changed(after: version) { stored.formUnion(change.versions) }
-        for (_, entry) in records.kept(after: version) {
-            if case .settled(let original) = entry.origin { stored.insert(original) }
+        for change in changedKeys(after: version) { stored.formUnion(change.versions) }
+        for (_, entry) in records.entriesByVersion(after: version) {
+            if case .restamped(let original) = entry.origin { stored.insert(original) }
         }
-        func isBetween(_ one: Version) -> Bool { one > version && one.ballot < ballot }
-        guard unseen.versions.allSatisfy({ !isBetween($0) || stored.contains($0) }) else { return false }
-        let missed = stored.filter(isBetween).sorted()
+        func isMissedByWatcher(_ candidate: Version) -> Bool { candidate > version && candidate.ballot < ballot }
+        guard unseenChanges.versions.allSatisfy({ !isMissedByWatcher($0) || stored.contains($0) }) else { return false }
+        let missed = stored.filter(isMissedByWatcher).sorted()
         guard !missed.isEmpty else { return hasSeenChange(of: version) }
         return missed.enumerated().allSatisfy { index, next in
             next.ballot == version.ballot && next.sequence == version.sequence + UInt64(index) + 1
@@ -106,8 +111,8 @@ extension RecentChanges {
     /// Whether this node has seen a change with this version. A leader that knows the chosen record of every key has
     /// seen the newest change of each key.
     private func hasSeenChange(of version: Version) -> Bool {
-        version.sequence == 0 || version == completeAfter || unseen.versions.contains(version)
-            || older.contains { $0.after == version || $0.before == version }
-            || newer.contains { $0.after == version || $0.before == version }
+        version.sequence == 0 || version == completeAfter || unseenChanges.versions.contains(version)
+            || changesBeforeMark.contains { $0.after == version || $0.before == version }
+            || changesSinceMark.contains { $0.after == version || $0.before == version }
     }
 }

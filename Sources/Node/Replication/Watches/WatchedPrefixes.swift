@@ -17,7 +17,7 @@ struct WatchedPrefixes: Sendable {
     private var bytes = 0
     /// The version of the newest change that the log has dropped. The log may recover older changes, and drop them
     /// again.
-    private var newest = Version.zero
+    private var newestDroppedVersion = Version.zero
 
     /// Records a watch request for the keys with this prefix.
     /// - Parameter floor: the version at which the log starts.
@@ -27,34 +27,35 @@ struct WatchedPrefixes: Sendable {
         if let index = prefixes.index(forKey: prefix) {
             prefixes.values[index].requestedAt = now
         } else if prefixes.count < Self.maximumPrefixes {
-            prefixes[prefix] = (max(floor, newest), now)
+            prefixes[prefix] = (max(floor, newestDroppedVersion), now)
         }
     }
 
-    mutating func forget(unwatchedSince time: UInt64) {
+    mutating func removePrefixes(unwatchedSince time: UInt64) {
         if prefixes.values.contains(where: { $0.requestedAt < time }) {
             prefixes = prefixes.filter { $0.value.requestedAt >= time }
         }
     }
 
     /// Receives the log's oldest change when the log drops it, and keeps the change if it has a watched prefix.
-    mutating func keep(_ change: ChosenChange) {
-        guard change.record.version > newest else { return }
-        newest = change.record.version
+    mutating func retainIfWatched(_ change: ChosenChange) {
+        guard change.record.version > newestDroppedVersion else { return }
+        newestDroppedVersion = change.record.version
         guard prefixes.keys.contains(where: change.key.hasPrefix) else { return }
         guard change.bytes <= Self.maximumBytes / 2 else { return raiseFloors(change) }
         entries.append(change)
         bytes += change.bytes
         guard entries.count > Self.maximumEntries || bytes > Self.maximumBytes else { return }
-        var dropped = 0
-        while entries.count - dropped > Self.maximumEntries * 3 / 4 || bytes > Self.maximumBytes * 3 / 4 {
-            raiseFloors(entries[dropped])
-            bytes -= entries[dropped].bytes
-            dropped += 1
+        var droppedCount = 0
+        while entries.count - droppedCount > Self.maximumEntries * 3 / 4 || bytes > Self.maximumBytes * 3 / 4 {
+            raiseFloors(entries[droppedCount])
+            bytes -= entries[droppedCount].bytes
+            droppedCount += 1
         }
-        entries.removeFirst(dropped)
+        entries.removeFirst(droppedCount)
     }
 
+    /// Records, for each prefix of the change's key, that its changes up to this version can no longer be reported.
     private mutating func raiseFloors(_ change: ChosenChange) {
         for prefix in prefixes.keys.filter(change.key.hasPrefix) {
             if let floor = prefixes[prefix]?.floor { prefixes[prefix]?.floor = max(floor, change.record.version) }

@@ -3,17 +3,17 @@
 /// milliseconds, with the precision of a tick.
 struct CommitDelay: Sendable {
     /// The sequence number of the first proposal after the current group.
-    private var end: UInt64 = 0
-    private var begunAt: UInt64?
-    private var previous: UInt64 = 0
+    private var groupEndSequence: UInt64 = 0
+    private var groupStartedAt: UInt64?
+    private var previousGroupDuration: UInt64 = 0
 
     mutating func tick(firstUncommitted: UInt64, next: UInt64, now: UInt64) {
-        guard firstUncommitted >= end else { return }
-        previous = now - (begunAt ?? now)
-        end = next
-        begunAt = firstUncommitted < next ? now : nil
+        guard firstUncommitted >= groupEndSequence else { return }
+        previousGroupDuration = now - (groupStartedAt ?? now)
+        groupEndSequence = next
+        groupStartedAt = firstUncommitted < next ? now : nil
     }
 
     /// Returns how long the current group has been waiting or how long the previous group took, whichever is longer.
-    func milliseconds(now: UInt64) -> UInt64 { max(previous, now - (begunAt ?? now)) }
+    func milliseconds(now: UInt64) -> UInt64 { max(previousGroupDuration, now - (groupStartedAt ?? now)) }
 }

@@ -2,31 +2,33 @@ import KVProtocols
 
 /// The result of evaluating an operation against the newest record of its key.
 enum Decision {
+    /// Write this value, or a tombstone if it is `nil`. For an increment, `number` is the counter's new value.
     case write([UInt8]?, expiresAt: UInt64, number: Int64?)
-    case response(Outcome)
+    /// Write nothing, and return this outcome to the client.
+    case respond(Outcome)
 
     /// Evaluates `operation`.
     /// - Parameters:
     ///   - current: the key's newest proposed record.
-    ///   - wall: the wall-clock time for evaluating expiry, in milliseconds since 1970.
-    init(_ operation: Operation, current: Record?, wall: UInt64) {
-        let live = current.flatMap { $0.isLive(at: wall) ? $0 : nil }
+    ///   - wallMilliseconds: the wall-clock time for evaluating expiry, in milliseconds since 1970.
+    init(_ operation: Operation, current: Record?, wallMilliseconds: UInt64) {
+        let live = current.flatMap { $0.isLive(at: wallMilliseconds) ? $0 : nil }
         switch operation {
         case .get:
-            self = .response(live.map(Outcome.value) ?? .absent)
+            self = .respond(live.map(Outcome.value) ?? .absent)
         case .put(_, let value, let expiresAt, let condition):
             let expiresAt: UInt64 = expiresAt == Operation.keptExpiry ? live?.expiresAt ?? 0 : expiresAt
             self =
                 condition.holds(for: live?.version)
-                ? .write(value, expiresAt: expiresAt, number: nil) : .response(.conditionFailed(current: live?.version))
+                ? .write(value, expiresAt: expiresAt, number: nil) : .respond(.conditionFailed(current: live?.version))
         case .delete(_, let condition) where !condition.holds(for: live?.version):
-            self = .response(.conditionFailed(current: live?.version))
+            self = .respond(.conditionFailed(current: live?.version))
         case .delete:
-            self = live == nil ? .response(.absent) : .write(nil, expiresAt: 0, number: nil)
+            self = live == nil ? .respond(.absent) : .write(nil, expiresAt: 0, number: nil)
         case .increment(_, let amount, let expiresAt):
             self = Decision(adding: amount, to: live, expiresAt: expiresAt)
         case .barrier, .transaction:
-            self = .response(.passed)
+            self = .respond(.passed)
         }
     }
 
@@ -38,7 +40,7 @@ enum Decision {
         guard let value = live.value, let number = Int64(counter: value),
             case let (sum, overflow) = number.addingReportingOverflow(amount), !overflow
         else {
-            self = .response(.notANumber(current: live.version))
+            self = .respond(.notANumber(current: live.version))
             return
         }
         self = .write(Array(String(sum).utf8), expiresAt: live.expiresAt, number: sum)
@@ -58,5 +60,7 @@ extension Decision {
 }
 
 extension Record {
-    func isLive(at wall: UInt64) -> Bool { !isTombstone && (expiresAt == 0 || expiresAt > wall) }
+    func isLive(at wallMilliseconds: UInt64) -> Bool {
+        !isTombstone && (expiresAt == 0 || expiresAt > wallMilliseconds)
+    }
 }

@@ -5,36 +5,36 @@ struct KnownKeys: Sendable {
     /// Whether the leader knows every key, and each record is chosen in every active member set.
     private(set) var isComplete = false
     /// The keys that are known so far. Empty once `isComplete` is set.
-    private var learned: Set<Key> = []
+    private var knownSoFar: Set<Key> = []
     /// The keys whose local record is corrupt. They are unknown even if `isComplete` is set.
     private var corrupt: Set<Key> = []
 
     var corruptCount: Int { corrupt.count }
 
-    func contains(_ key: Key) -> Bool { isComplete ? !isCorrupt(key) : learned.contains(key) }
+    func contains(_ key: Key) -> Bool { isComplete ? !isCorrupt(key) : knownSoFar.contains(key) }
 
     func isCorrupt(_ key: Key) -> Bool { !corrupt.isEmpty && corrupt.contains(key) }
 
     mutating func insert(_ key: Key) {
-        if !isComplete { learned.insert(key) }
+        if !isComplete { knownSoFar.insert(key) }
         if !corrupt.isEmpty { corrupt.remove(key) }
     }
 
     mutating func markCorrupt(_ key: Key) {
         corrupt.insert(key)
-        learned.remove(key)
+        knownSoFar.remove(key)
     }
 
-    mutating func complete() {
+    mutating func markComplete() {
         isComplete = true
-        learned = []
+        knownSoFar = []
     }
 
     func checkInvariants() -> [String] {
-        guard !learned.isEmpty else { return [] }
+        guard !knownSoFar.isEmpty else { return [] }
         var check = Invariants()
         check.require(!isComplete, else: "a complete partition still tracks individual keys")
-        check.require(corrupt.isDisjoint(with: learned), else: "a corrupt key is marked as known")
+        check.require(corrupt.isDisjoint(with: knownSoFar), else: "a corrupt key is marked as known")
         return check.violations
     }
 }

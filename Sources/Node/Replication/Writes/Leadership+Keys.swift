@@ -10,7 +10,8 @@ struct KeyQuery: Sendable {
     /// Whether the leader has queued its own response, which is delivered after the next disk sync. That response
     /// cannot be lost, so it is sent only once.
     var hasOwnResponse = false
-    var responded: Electorate.Set = 0
+    var respondedMembers: Electorate.Set = 0
+    /// The reported records, by member index. A member that reported the key as absent has no entry.
     var records: [Int: Record] = [:]
     var sentAt: UInt64
 }
@@ -27,21 +28,23 @@ struct KeyCopy: Sendable {
 /// during a move (rule 8).
 extension Leadership {
     func isKnown(_ key: Key) -> Bool {
-        if isComplete { return knownKeys.contains(key) }
+        if knowsAllKeys { return knownKeys.contains(key) }
         // For a key with a write in flight, that write determines the record, and every read waits until it is chosen.
         return proposals.isInFlight(key) || knownKeys.contains(key)
     }
 
     /// Records that the key's newest record is chosen and is in this leader's store.
-    mutating func becameKnown(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+    mutating func markKnown(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         knownKeys.insert(key)
         if !queries.isEmpty { queries[key] = nil }
         wake(key, of: &replica, in: &turn)
-        settledInSync(key, of: &replica, in: &turn)
+        keyResolvedInSync(key, of: &replica, in: &turn)
     }
 
     /// Queries the other members for a key whose local record has failed verification.
-    mutating func foundCorrupt(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+    mutating func handleCorruptRecord(
+        _ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
+    ) {
         knownKeys.markCorrupt(key)
         query(key, of: &replica, in: &turn)
     }
@@ -57,47 +60,48 @@ extension Leadership {
     private mutating func sendQuery(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>)
     {
         guard let query = queries[key] else { return }
-        replica.sendToOthers(.query(round: query.round, key), among: ~query.responded, in: &turn)
+        replica.sendToOthers(.query(round: query.round, key), among: ~query.respondedMembers, in: &turn)
         respondToOwnQuery(key, of: &replica, in: &turn)
     }
 
     mutating func respondToOwnQuery(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>)
     {
         guard let query = queries[key], !query.hasOwnResponse, turn.store.prefetch(key, value: true) else { return }
-        let own: Record?
+        let localRecord: Record?
         switch replica.attestedRecord(of: key, store: turn.store) {
-        case .found(let record): own = record
-        case .absent: own = nil
+        case .found(let record): localRecord = record
+        case .absent: localRecord = nil
         case .corrupt, .unreadable: return
         }
         // Like any member's response, the leader's own is valid only once the reported record is durable.
-        turn.sendWhenDurable(.known(round: query.round, key, own), to: replica.me, replica.header)
+        turn.sendWhenDurable(.known(round: query.round, key, localRecord), to: replica.localNode, replica.header)
         queries[key]?.hasOwnResponse = true
     }
 
     /// Handles a member's response to a query.
-    mutating func queryResponded(
+    mutating func handleQueryResponse(
         _ round: UInt64, _ key: Key, _ record: Record?, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
         guard queries[key]?.round == round else { return }
-        if Electorate.bit(at: index) != ownBit { queryResponses.note(round, now: turn.now) }
-        queries[key]?.responded |= Electorate.bit(at: index)
+        if Electorate.bit(at: index) != ownBit { queryResponses.recordResponse(round, now: turn.now) }
+        queries[key]?.respondedMembers |= Electorate.bit(at: index)
         queries[key]?.records[index] = record
         guard let query = queries[key] else { return }
-        if !replica.electorate.isReadQuorum(query.responded) {
+        if !replica.electorate.isReadQuorum(query.respondedMembers) {
             // A leader whose own record is corrupt cannot respond, but the other members may be enough without it.
-            guard replica.electorate.intersectsEveryWriteQuorum(query.responded), !turn.store.record(of: key).isDefinite
+            guard replica.electorate.intersectsEveryWriteQuorum(query.respondedMembers),
+                !turn.store.record(of: key).isDefinite
             else {
                 return
             }
         }
-        conclude(key, query, of: &replica, in: &turn)
+        finishQuery(key, query, of: &replica, in: &turn)
     }
 
     /// Ends a query to which enough members have responded, and determines the key's chosen record from their
     /// responses.
-    private mutating func conclude(
+    private mutating func finishQuery(
         _ key: Key, _ query: KeyQuery, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         queries[key] = nil
@@ -105,15 +109,15 @@ extension Leadership {
         guard !proposals.isInFlight(key) else { return }
         guard !isLocked(key) else {
             let newest = query.records.values.max { $0.version < $1.version }
-            return found(newest, of: key, replica: &replica, in: &turn)
+            return handleLockedKeyRecord(newest, of: key, replica: &replica, in: &turn)
         }
-        guard let best = query.records.values.max(by: { $0.version < $1.version }) else {
+        guard let newestRecord = query.records.values.max(by: { $0.version < $1.version }) else {
             // The key is absent on a read quorum of every member set, so no record was ever chosen. A record that an
             // individual member may still have is never treated as chosen.
-            markMayLack(key, of: replica.electorate.everyone & ~query.responded)
+            markPossiblyMissing(key, on: replica.electorate.allNodes & ~query.respondedMembers)
             if case .absent = turn.store.version(of: key) {
-                becameKnown(key, of: &replica, in: &turn)
-            } else if closing == nil {
+                markKnown(key, of: &replica, in: &turn)
+            } else if plannedStepDown == nil {
                 // This node alone has a record, or had a record that is now corrupt. Overwrite it, so that it is not
                 // mistaken for a chosen record.
                 propose(key, value: turn.store.valueOfAbsentKey, expiresAt: 0, of: &replica, in: &turn)
@@ -121,43 +125,45 @@ extension Leadership {
             return
         }
         var holders: Electorate.Set = 0
-        for (index, record) in query.records where record.version == best.version {
+        for (index, record) in query.records where record.version == newestRecord.version {
             holders |= Electorate.bit(at: index)
         }
-        settle(key, best, holders: holders, of: &replica, in: &turn)
+        resolveKey(key, newestRecord, holders: holders, of: &replica, in: &turn)
     }
 
     /// Resolves a key by rule 3, given its newest reported record and the members that have that record. If the record
     /// is already chosen, the key becomes known. If the record was chosen by the previous members of a move, it is
     /// copied. Otherwise it is not known to be chosen, and is restamped.
-    mutating func settle(
-        _ key: Key, _ best: Record, holders: Electorate.Set, of replica: inout ReplicaState,
+    mutating func resolveKey(
+        _ key: Key, _ newestRecord: Record, holders: Electorate.Set, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        recordSettling(key, best.version, recent: &replica.recent, store: turn.store)
+        recordNewestReportedVersion(key, newestRecord.version, recent: &replica.recentChanges, store: turn.store)
         // This node may have a newer record that was not among the responses and is not chosen. That record must not be
         // returned.
-        let isSuperseded = turn.store.version(of: key).value.map { $0 > best.version } ?? false
+        let isSuperseded = turn.store.version(of: key).value.map { $0 > newestRecord.version } ?? false
         let isChosen: Bool = replica.electorate.isWriteQuorum(holders) && !isSuperseded
-        if !isChosen || holders & ownBit == 0, replica.mustPostpone(bytes: best.value?.count ?? 0, store: turn.store) {
+        if !isChosen || holders & ownBit == 0,
+            replica.mustPostponeWrites(bytes: newestRecord.value?.count ?? 0, store: turn.store)
+        {
             lacksDiskSpaceForSync = true
-            return postpone(key, of: &replica, now: turn.now)
+            return postponeQuery(key, of: &replica, now: turn.now)
         }
         if isChosen {
-            guard replica.storeIfNewer(key, best, store: &turn.store) else {
-                return postpone(key, of: &replica, now: turn.now)
+            guard replica.storeIfNewer(key, newestRecord, store: &turn.store) else {
+                return postponeQuery(key, of: &replica, now: turn.now)
             }
-            markMayLack(key, of: replica.electorate.everyone & ~holders)
-            becameKnown(key, of: &replica, in: &turn)
+            markPossiblyMissing(key, on: replica.electorate.allNodes & ~holders)
+            markKnown(key, of: &replica, in: &turn)
         } else if replica.electorate.isWriteQuorumOfPrevious(holders), !isSuperseded {
-            copy(key, best, holders: holders, of: &replica, in: &turn)
-        } else if closing == nil {
-            propose(key, value: best.value, expiresAt: best.expiresAt, of: &replica, in: &turn)
+            copy(key, newestRecord, holders: holders, of: &replica, in: &turn)
+        } else if plannedStepDown == nil {
+            propose(key, value: newestRecord.value, expiresAt: newestRecord.expiresAt, of: &replica, in: &turn)
         }
     }
 
     /// Queries the members again after a delay, because this node cannot store the key's record now.
-    private mutating func postpone(_ key: Key, of replica: inout ReplicaState, now: UInt64) {
+    private mutating func postponeQuery(_ key: Key, of replica: inout ReplicaState, now: UInt64) {
         queries[key] = KeyQuery(round: replica.newQueryRound(), sentAt: now)
     }
 
@@ -169,41 +175,41 @@ extension Leadership {
     ) {
         copies[key] = KeyCopy(record: record, acks: holders & ~ownBit, sentAt: turn.now)
         if replica.storeIfNewer(key, record, store: &turn.store) {
-            turn.sendWhenDurable(.copied(key, record.version), to: replica.me, replica.header)
+            turn.sendWhenDurable(.copied(key, record.version), to: replica.localNode, replica.header)
         }
         replica.sendToOthers(.copy(key, record), among: ~holders, in: &turn)
     }
 
     /// Handles a member's acknowledgement that the copy is durable.
-    mutating func copied(
+    mutating func handleCopied(
         _ key: Key, _ version: Version, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        peers[index].resendWindow.responded()
+        peers[index].resendWindow.recordResponse()
         guard copies[key]?.record.version == version else { return }
         copies[key]?.acks |= Electorate.bit(at: index)
         guard let acks = copies[key]?.acks, replica.electorate.isWriteQuorum(acks) else { return }
         copies[key] = nil
-        markMayLack(key, of: replica.electorate.everyone & ~acks)
+        markPossiblyMissing(key, on: replica.electorate.allNodes & ~acks)
         guard !proposals.isInFlight(key) else { return }
-        becameKnown(key, of: &replica, in: &turn)
+        markKnown(key, of: &replica, in: &turn)
     }
 
     // MARK: - Timers
 
     /// Resends unacknowledged queries and copies in ascending key order, because the random order of a dictionary would
     /// make runs irreproducible.
-    mutating func tickKeys(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+    mutating func resendQueriesAndCopies(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard !queries.isEmpty || !copies.isEmpty else { return }
         let (now, timeout) = (turn.now, replica.settings.retransmit)
-        let due = queries.filter { _, query in
+        let overdueKeys = queries.filter { _, query in
             now >= query.sentAt + timeout && !queryResponses.isQueued(query.round, now: now, timeout: timeout)
         }.keys.sorted()
-        for key in due.prefix(2_048) {
-            if let query = queries[key], replica.electorate.intersectsEveryWriteQuorum(query.responded) {
+        for key in overdueKeys.prefix(2_048) {
+            if let query = queries[key], replica.electorate.intersectsEveryWriteQuorum(query.respondedMembers) {
                 // A member cannot respond, perhaps because its record is corrupt. The other responses are enough,
                 // because they intersect every write quorum.
-                conclude(key, query, of: &replica, in: &turn)
+                finishQuery(key, query, of: &replica, in: &turn)
             } else {
                 queries[key]?.sentAt = turn.now
                 sendQuery(key, of: &replica, in: &turn)
@@ -215,10 +221,10 @@ extension Leadership {
     private mutating func resendCopies(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         var round = ResendRound(peers, among: replica.reachable & ~ownBit, now: turn.now)
         for key in copies.keys.sorted() {
-            guard round.open != 0 else { break }
+            guard round.membersWithBudget != 0 else { break }
             guard let copy = copies[key], case let bytes = copy.record.value?.count ?? 0,
                 turn.now >= copy.sentAt + replica.settings.resendTimeout(bytes: bytes),
-                case let missing = round.open & ~copy.acks, missing != 0
+                case let missing = round.membersWithBudget & ~copy.acks, missing != 0
             else { continue }
             copies[key]?.sentAt = turn.now
             replica.sendToOthers(.copy(key, copy.record), among: missing, in: &turn)

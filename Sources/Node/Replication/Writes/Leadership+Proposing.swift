@@ -8,14 +8,15 @@ extension Leadership {
         of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         let sequence = proposals.next
-        let origin = origin(of: key, isClientWrite: operation != nil, recent: &replica.recent, store: turn.store)
+        let origin = recordWriteOrigin(
+            of: key, isClientWrite: operation != nil, recent: &replica.recentChanges, store: turn.store)
         let record = Record(
             key: key, version: Version(ballot: ballot, sequence: sequence), value: value, expiresAt: expiresAt)
         proposals.append(
             Proposals.Proposal(
                 key: key, record: record, acks: 0, operation: operation, number: number, bytes: value?.count ?? 0,
                 sentAt: turn.now))
-        sendOut(key, record, origin, of: &replica, in: &turn)
+        sendAndStore(key, record, origin, of: &replica, in: &turn)
     }
 
     /// Replaces an expired record with a tombstone. The tombstone keeps the expiry time, so that watchers can see why
@@ -29,67 +30,67 @@ extension Leadership {
     }
 
     /// Sends a record that is already among the proposals to the other members, and stores it locally.
-    mutating func sendOut(
+    mutating func sendAndStore(
         _ key: Key, _ record: Record, _ origin: RecentRecords.Origin, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
         proposals.markInFlight(key, record.version.sequence)
         replica.sendToOthers(.accept(key, record), in: &turn)
         replica.put(key, record, replacing: turn.store.version(of: key), origin: origin, store: &turn.store)
-        turn.sendWhenDurable(.accepted(sequence: record.version.sequence), to: replica.me, replica.header)
+        turn.sendWhenDurable(.accepted(sequence: record.version.sequence), to: replica.localNode, replica.header)
     }
 
     /// Handles a member's vote, which means that the proposal is durable on that member. With a write quorum of votes,
     /// the proposal is chosen.
-    mutating func accepted(
+    mutating func handleAccepted(
         _ sequence: UInt64, by index: Int, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard let acks = proposals.acknowledge(sequence, by: Electorate.bit(at: index)) else { return }
-        peers[index].resendWindow.responded()
+        peers[index].resendWindow.recordResponse()
         if !proposals.isChosen(sequence), replica.electorate.isWriteQuorum(acks) {
-            chosen(sequence, of: &replica, in: &turn)
+            handleChosen(sequence, of: &replica, in: &turn)
         }
-        if acks == replica.electorate.everyone {
+        if acks == replica.electorate.allNodes {
             trimProposals(of: replica, now: turn.now)
         }
     }
 
-    private mutating func chosen(
+    private mutating func handleChosen(
         _ sequence: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         let proposal = proposals[sequence]
         let version = Version(ballot: ballot, sequence: sequence)
-        proposals.choose(sequence)
+        proposals.markChosen(sequence)
         if !expirations.isEmpty, let expiration = expirations.removeValue(forKey: sequence) {
             turn.output.expirations.append(expiration)
         }
-        if log == nil {
+        if changeLog == nil {
             proposals.dropRecord(sequence)
         } else if logChosenChanges() {
             turn.output.hasWatchEvents = true
         }
-        if proposal.key.isRegister {
-            registerChosen(acks: proposal.acks, of: &replica, in: &turn)
-            return releaseReads(in: &turn)
+        if proposal.key.isTransactionRecord {
+            handleChosenTransactionRecord(acks: proposal.acks, of: &replica, in: &turn)
+            return respondToCommittedReads(in: &turn)
         }
         if let id = proposal.operation {
             let electorate = replica.electorate
             turn.respond(
                 id,
                 .written(
-                    version, acks: electorate.count(proposal.acks), required: electorate.writeQuorum,
+                    version, acks: electorate.memberCount(proposal.acks), required: electorate.writeQuorumSize,
                     value: proposal.number))
         }
         if let record = proposal.record, record.isTombstone {
             queueForPurge(proposal.key, version, of: replica, now: turn.now)
         }
-        if proposal.part != .none { written(version.sequence, of: &replica, in: &turn) }
+        if proposal.transactionRole != .none { handleChosenTransactionWrite(version.sequence, of: &replica, in: &turn) }
         // One leader's proposals are ordered, so once a key's newest proposal is chosen, the earlier proposals no
         // longer affect the key's record. Each client still gets its response only when its own proposal has a quorum.
-        if proposals.settle(proposal.key, chosen: sequence) {
-            becameKnown(proposal.key, of: &replica, in: &turn)
+        if proposals.finishInFlight(proposal.key, chosen: sequence) {
+            markKnown(proposal.key, of: &replica, in: &turn)
         }
-        releaseReads(in: &turn)
+        respondToCommittedReads(in: &turn)
     }
 
     // MARK: - Trimming and resending
@@ -97,15 +98,19 @@ extension Leadership {
     /// Removes the oldest proposals once every member has them. Keeps at most `maximumTail` proposals that only a
     /// quorum has. When such a proposal is dropped, records which members may lack its key and need repair.
     mutating func trimProposals(of replica: borrowing ReplicaState, now: UInt64) {
-        let (everyone, tail) = (replica.electorate.everyone, replica.settings.maximumTail)
-        let recently: UInt64 = now - min(now, replica.settings.retransmit)
+        let (allMembers, maximumTail) = (replica.electorate.allNodes, replica.settings.maximumTail)
+        let recentSince: UInt64 = now - min(now, replica.settings.retransmit)
         // A transaction is reported to watchers once all its writes are chosen, so its first writes are retained until
         // then.
-        let logPosition = log?.next ?? .max
+        let logPosition = changeLog?.nextSequence ?? .max
         while let (key, missing) = proposals.trim(
-            before: logPosition, everyone: everyone, maximumTail: tail, recently: recently)
+            before: logPosition, allMembers: allMembers, maximumTail: maximumTail, recentSince: recentSince)
         {
-            if key.isRegister { transactions.outdated |= missing } else { markMayLack(key, of: missing) }
+            if key.isTransactionRecord {
+                transactions.outdatedMembers |= missing
+            } else {
+                markPossiblyMissing(key, on: missing)
+            }
         }
     }
 
@@ -113,29 +118,29 @@ extension Leadership {
     mutating func resendProposals(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard !proposals.retained.isEmpty else { return }
         var round = ResendRound(peers, among: replica.reachable & ~ownBit, now: turn.now)
-        var last: [Key: UInt64]?
+        var lastSequenceByKey: [Key: UInt64]?
         for sequence in proposals.retained {
-            guard round.open != 0, !isDrained else { break }
+            guard round.membersWithBudget != 0, !isDrained else { break }
             let proposal = proposals[sequence]
-            guard proposal.part != .held else { continue }
+            guard proposal.transactionRole != .held else { continue }
             guard turn.now >= proposal.sentAt + replica.settings.resendTimeout(bytes: proposal.bytes) else { continue }
-            var missing = round.open & ~proposal.acks
+            var missing = round.membersWithBudget & ~proposal.acks
             for index in peers.indices
             where peers[index].votes.isQueued(sequence, now: turn.now, timeout: replica.settings.retransmit) {
                 missing &= ~Electorate.bit(at: index)
             }
             guard missing != 0 else { continue }
-            if proposal.key.isRegister {
+            if proposal.key.isTransactionRecord {
                 proposals.markResent(sequence, now: turn.now)
-                if let register = transactions.register {
+                if let register = transactions.newestRecord {
                     replica.sendToOthers(.register(register), among: missing, in: &turn)
                     round.spend(proposal.bytes, on: missing)
                 }
                 continue
             }
-            if last == nil { last = proposals.lastOfEachKey }
-            if let newer = last?[proposal.key], newer > sequence {
-                inherit(sequence, from: newer, of: &replica, in: &turn)
+            if lastSequenceByKey == nil { lastSequenceByKey = proposals.lastSequenceByKey }
+            if let newer = lastSequenceByKey?[proposal.key], newer > sequence {
+                inheritVotes(sequence, from: newer, of: &replica, in: &turn)
                 continue
             }
             proposals.markResent(sequence, now: turn.now)
@@ -147,9 +152,9 @@ extension Leadership {
                 // Either a newer record, with its own proposal, has replaced this proposal's record, or the record is
                 // unreadable.
                 if turn.store.version(of: proposal.key).value.map({ $0 <= version }) ?? true {
-                    markMayLack(proposal.key, of: replica.electorate.everyone & ~proposal.acks)
+                    markPossiblyMissing(proposal.key, on: replica.electorate.allNodes & ~proposal.acks)
                 }
-                proposals.acknowledge(sequence, by: replica.electorate.everyone)
+                proposals.acknowledge(sequence, by: replica.electorate.allNodes)
             }
         }
         round.end(&peers, now: turn.now, minimumInterval: replica.settings.retransmit)
@@ -160,12 +165,12 @@ extension Leadership {
     /// A superseded proposal is never resent, because it would replace the newer record on a member where the newer
     /// record is corrupt. A member that stored the newer record would not store the older record, so its vote applies
     /// to both.
-    private mutating func inherit(
+    private mutating func inheritVotes(
         _ sequence: UInt64, from newer: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         proposals.acknowledge(sequence, by: proposals.acks(of: newer))
         if !proposals.isChosen(sequence), replica.electorate.isWriteQuorum(proposals.acks(of: sequence)) {
-            chosen(sequence, of: &replica, in: &turn)
+            handleChosen(sequence, of: &replica, in: &turn)
         }
     }
 }

@@ -18,21 +18,22 @@ struct Proposals: Sendable {
         let number: Int64?
         /// The length of the record's value.
         let bytes: Int
-        var part = Part.none
+        var transactionRole = TransactionRole.none
         /// The number of proposals, starting with this one, that are reported to watchers together because they belong
         /// to one transaction.
         var groupSize: UInt16 = 1
         var isChosen = false
         /// Whether the write only renews the key's expiry time, and is therefore left out of the change log.
-        var isSilent: Bool = false
+        var isRenewal: Bool = false
         var sentAt: UInt64
     }
 
     /// A proposal's role in a transaction.
-    enum Part: Sendable {
+    enum TransactionRole: Sendable {
         case none
         /// A transaction's write that has not been sent to the members, because the transaction is not chosen yet.
         case held
+        /// A transaction's write that may be sent, because the transaction is chosen.
         case released
     }
 
@@ -40,10 +41,10 @@ struct Proposals: Sendable {
     private var entries: [Proposal] = []
     private var firstSequence: UInt64 = 1
     /// The number of trimmed entries at the front of `entries`. They are removed in batches.
-    private var head = 0
+    private var trimmedCount = 0
     /// For each key, the sequence number of the newest proposal that was sent, until that proposal is chosen.
-    private var newest: [Key: UInt64] = [:]
-    private(set) var unchosen = 0
+    private var newestInFlightByKey: [Key: UInt64] = [:]
+    private(set) var unchosenCount = 0
     /// The sequence number of the first unchosen proposal, or `next` if all are chosen.
     private(set) var firstUnchosen: UInt64 = 1
 
@@ -51,7 +52,7 @@ struct Proposals: Sendable {
     var next: UInt64 { firstSequence + UInt64(entries.count) }
 
     /// The sequence numbers of the proposals that have not been trimmed.
-    var retained: Range<UInt64> { firstSequence + UInt64(head)..<next }
+    var retained: Range<UInt64> { firstSequence + UInt64(trimmedCount)..<next }
 
     subscript(sequence: UInt64) -> Proposal { entries[position(sequence)] }
 
@@ -59,23 +60,25 @@ struct Proposals: Sendable {
 
     func isChosen(_ sequence: UInt64) -> Bool { entries[position(sequence)].isChosen }
 
-    mutating func silenceLast() { entries[entries.count - 1].isSilent = true }
+    mutating func markLastAsRenewal() { entries[entries.count - 1].isRenewal = true }
 
     func acks(of sequence: UInt64) -> Electorate.Set { entries[position(sequence)].acks }
 
     /// Returns the sequence number of the key's newest sent proposal, or `nil` if that proposal is chosen.
-    func newestInFlight(_ key: Key) -> UInt64? { newest[key] }
+    func newestInFlight(_ key: Key) -> UInt64? { newestInFlightByKey[key] }
 
-    func isInFlight(_ key: Key) -> Bool { newest[key] != nil }
+    func isInFlight(_ key: Key) -> Bool { newestInFlightByKey[key] != nil }
 
     /// Whether a failover could still undo the key's newest sent proposal. A failover cannot undo a write of a chosen
     /// transaction.
-    func isUncommitted(_ key: Key) -> Bool { newest[key].map { entries[position($0)].part != .released } ?? false }
+    func isUncommitted(_ key: Key) -> Bool {
+        newestInFlightByKey[key].map { entries[position($0)].transactionRole != .released } ?? false
+    }
 
     /// The sequence number of each key's last retained proposal, excluding held writes. O(retained).
-    var lastOfEachKey: [Key: UInt64] {
+    var lastSequenceByKey: [Key: UInt64] {
         var last: [Key: UInt64] = [:]
-        for position in head..<entries.count where entries[position].part != .held {
+        for position in trimmedCount..<entries.count where entries[position].transactionRole != .held {
             last[entries[position].key] = firstSequence + UInt64(position)
         }
         return last
@@ -85,22 +88,22 @@ struct Proposals: Sendable {
 
     mutating func append(_ proposal: consuming Proposal) {
         entries.append(proposal)
-        unchosen += 1
+        unchosenCount += 1
     }
 
     /// Records that a write was sent for the first time.
-    mutating func markInFlight(_ key: Key, _ sequence: UInt64) { newest[key] = sequence }
+    mutating func markInFlight(_ key: Key, _ sequence: UInt64) { newestInFlightByKey[key] = sequence }
 
     /// Allows a held write to be sent, because its transaction is chosen.
     mutating func release(_ sequence: UInt64, now: UInt64) {
-        entries[position(sequence)].part = .released
+        entries[position(sequence)].transactionRole = .released
         entries[position(sequence)].sentAt = now
     }
 
     mutating func markResent(_ sequence: UInt64, now: UInt64) { entries[position(sequence)].sentAt = now }
 
     mutating func resendSoon() {
-        for position in head..<entries.count { entries[position].sentAt = 0 }
+        for position in trimmedCount..<entries.count { entries[position].sentAt = 0 }
     }
 
     // MARK: - Choosing
@@ -118,16 +121,16 @@ struct Proposals: Sendable {
     }
 
     /// Marks a proposal as chosen. Must be called only once for each proposal.
-    mutating func choose(_ sequence: UInt64) {
+    mutating func markChosen(_ sequence: UInt64) {
         entries[position(sequence)].isChosen = true
-        unchosen -= 1
+        unchosenCount -= 1
         while firstUnchosen < next, isChosen(firstUnchosen) { firstUnchosen += 1 }
     }
 
     /// Marks the key as no longer in flight if this chosen proposal is its newest, and returns whether it did so.
-    mutating func settle(_ key: Key, chosen sequence: UInt64) -> Bool {
-        guard newest[key] == sequence else { return false }
-        newest[key] = nil
+    mutating func finishInFlight(_ key: Key, chosen sequence: UInt64) -> Bool {
+        guard newestInFlightByKey[key] == sequence else { return false }
+        newestInFlightByKey[key] = nil
         return true
     }
 
@@ -136,7 +139,7 @@ struct Proposals: Sendable {
 
     /// Detaches these operations from their unchosen proposals. Returns each detached operation with its proposal's
     /// acknowledgements.
-    mutating func abandon(_ ids: Set<UInt64>) -> [(id: UInt64, acks: Electorate.Set)] {
+    mutating func detachOperations(_ ids: Set<UInt64>) -> [(id: UInt64, acks: Electorate.Set)] {
         var abandoned: [(id: UInt64, acks: Electorate.Set)] = []
         for position in position(firstUnchosen)..<entries.count {
             guard let id = entries[position].operation, !entries[position].isChosen, ids.contains(id) else { continue }
@@ -149,24 +152,25 @@ struct Proposals: Sendable {
     /// Trims chosen proposals before `limit` from the front.
     ///
     /// A proposal that some members have not acknowledged is trimmed only while more than `maximumTail` proposals are
-    /// retained. If the proposal was sent after the time `recently`, the threshold is 16 times as high, because under
-    /// load the slower follower can be that far behind without needing a repair.
+    /// retained. If the proposal was sent after the time `recentSince`, the threshold is 16 times as high, because
+    /// under load the slower follower can be that far behind without needing a repair.
     /// - Returns: the key of the next trimmed proposal that some members lack, and those members, which need repair.
     ///   Call again until the result is `nil`.
     mutating func trim(
-        before limit: UInt64, everyone: Electorate.Set, maximumTail: Int, recently: UInt64 = .max
+        before limit: UInt64, allMembers: Electorate.Set, maximumTail: Int, recentSince: UInt64 = .max
     ) -> (key: Key, missing: Electorate.Set)? {
-        while head < entries.count, entries[head].isChosen, firstSequence + UInt64(head) < limit {
-            let missing = everyone & ~entries[head].acks
-            let tail: Int = entries[head].sentAt > recently ? 16 * maximumTail : maximumTail
-            guard missing == 0 || entries.count - head > tail else { break }
-            head += 1
-            if missing != 0 { return (entries[head - 1].key, missing) }
+        while trimmedCount < entries.count, entries[trimmedCount].isChosen, firstSequence + UInt64(trimmedCount) < limit
+        {
+            let missing = allMembers & ~entries[trimmedCount].acks
+            let tail: Int = entries[trimmedCount].sentAt > recentSince ? 16 * maximumTail : maximumTail
+            guard missing == 0 || entries.count - trimmedCount > tail else { break }
+            trimmedCount += 1
+            if missing != 0 { return (entries[trimmedCount - 1].key, missing) }
         }
-        if head >= 256, head * 2 >= entries.count {
-            entries.removeFirst(head)
-            firstSequence += UInt64(head)
-            head = 0
+        if trimmedCount >= 256, trimmedCount * 2 >= entries.count {
+            entries.removeFirst(trimmedCount)
+            firstSequence += UInt64(trimmedCount)
+            trimmedCount = 0
         }
         return nil
     }
@@ -174,10 +178,10 @@ struct Proposals: Sendable {
     /// Describes each violated invariant. Cost: O(proposals from `firstUnchosen` on). The chosen prefix grows long
     /// while a member is down, so only its last proposal is checked.
     func checkInvariants(electorate: Electorate) -> [String] {
-        guard firstSequence + UInt64(head) <= firstUnchosen, firstUnchosen <= next else {
+        guard firstSequence + UInt64(trimmedCount) <= firstUnchosen, firstUnchosen <= next else {
             return ["the first unchosen proposal \(firstUnchosen) is out of range"]
         }
-        if head == entries.count, unchosen == 0, newest.isEmpty { return [] }
+        if trimmedCount == entries.count, unchosenCount == 0, newestInFlightByKey.isEmpty { return [] }
         var check = Invariants()
         var (open, inFlight) = (0, 0)
         for sequence in max(firstSequence, firstUnchosen - 1)..<next {
@@ -189,17 +193,18 @@ struct Proposals: Sendable {
             check.require(
                 sequence > firstUnchosen || proposal.isChosen == (sequence < firstUnchosen),
                 else: "proposal \(firstUnchosen) is not the first unchosen proposal")
-            check.require(proposal.part != .held || proposal.acks == 0, else: "held write \(sequence) is acknowledged")
+            check.require(
+                proposal.transactionRole != .held || proposal.acks == 0, else: "held write \(sequence) is acknowledged")
             guard !proposal.isChosen else { continue }
             open += 1
-            guard !proposal.key.isRegister else { continue }
+            guard !proposal.key.isTransactionRecord else { continue }
             check.require(proposal.record?.version.sequence == sequence, else: "proposal \(sequence) lacks its record")
-            guard proposal.part != .held, let newest = newest[proposal.key] else { continue }
+            guard proposal.transactionRole != .held, let newest = newestInFlightByKey[proposal.key] else { continue }
             check.require(sequence <= newest, else: "proposal \(sequence) is newer than its key's newest proposal")
             if sequence == newest { inFlight += 1 }
         }
-        check.require(open == unchosen, else: "the unchosen count is \(unchosen) instead of \(open)")
-        check.require(inFlight == newest.count, else: "a key is in flight without an unchosen proposal")
+        check.require(open == unchosenCount, else: "the unchosen count is \(unchosenCount) instead of \(open)")
+        check.require(inFlight == newestInFlightByKey.count, else: "a key is in flight without an unchosen proposal")
         return check.violations
     }
 }

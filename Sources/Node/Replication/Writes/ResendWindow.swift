@@ -15,11 +15,11 @@ struct ResendWindow: Hashable, Sendable {
 
     private var window = ResendWindow.maximumWindow
     private var interval: UInt64 = 0
-    private var nextAt: UInt64 = 0
+    private var nextRoundAt: UInt64 = 0
     private var hasResponded = true
 
     /// The remaining budget of a round.
-    struct Allowance {
+    struct Budget {
         fileprivate(set) var messages: Int
         fileprivate var bytes: Int
         fileprivate(set) var isUsed = false
@@ -29,7 +29,7 @@ struct ResendWindow: Hashable, Sendable {
             self.bytes = bytes
         }
 
-        var isOpen: Bool { messages > 0 && bytes > 0 }
+        var hasRemaining: Bool { messages > 0 && bytes > 0 }
 
         mutating func spend(_ count: Int) {
             isUsed = true
@@ -39,59 +39,59 @@ struct ResendWindow: Hashable, Sendable {
     }
 
     /// Records that the member responded to a request to store something.
-    mutating func responded() { hasResponded = true }
+    mutating func recordResponse() { hasResponded = true }
 
     /// Whether two rounds of resends have had no response.
     var isSilent: Bool { !hasResponded && window == ResendWindow.minimumWindow }
 
     /// Returns how much may be resent now.
-    func allowance(now: UInt64) -> Allowance {
-        guard hasResponded || now >= nextAt else { return Allowance(messages: 0, bytes: 0) }
-        return Allowance(messages: hasResponded ? grown : window, bytes: ResendWindow.maximumBytes)
+    func budget(now: UInt64) -> Budget {
+        guard hasResponded || now >= nextRoundAt else { return Budget(messages: 0, bytes: 0) }
+        return Budget(messages: hasResponded ? doubledWindow : window, bytes: ResendWindow.maximumBytes)
     }
 
     /// Ends a round in which something was resent.
-    mutating func ended(now: UInt64, minimumInterval: UInt64) {
+    mutating func endRound(now: UInt64, minimumInterval: UInt64) {
         if hasResponded {
-            window = grown
+            window = doubledWindow
             interval = minimumInterval
         } else {
             window = ResendWindow.minimumWindow
             interval = min(max(interval, minimumInterval) * 2, minimumInterval * ResendWindow.maximumIntervalFactor)
         }
         hasResponded = false
-        nextAt = now + interval
+        nextRoundAt = now + interval
     }
 
-    private var grown: Int { min(window * 2, ResendWindow.maximumWindow) }
+    private var doubledWindow: Int { min(window * 2, ResendWindow.maximumWindow) }
 }
 
 /// One round of resending, to several members together.
 struct ResendRound {
-    private var allowances: [ResendWindow.Allowance]
+    private var budgets: [ResendWindow.Budget]
     /// The members whose budget for this round is not used up.
-    private(set) var open: Electorate.Set = 0
+    private(set) var membersWithBudget: Electorate.Set = 0
 
-    init(_ peers: [PeerProgress], among set: Electorate.Set, now: UInt64) {
-        allowances = peers.map { $0.resendWindow.allowance(now: now) }
-        for index in allowances.indices where allowances[index].isOpen {
-            open |= set & (1 << Electorate.Set(index))
+    init(_ peers: [PeerProgress], among members: Electorate.Set, now: UInt64) {
+        budgets = peers.map { $0.resendWindow.budget(now: now) }
+        for index in budgets.indices where budgets[index].hasRemaining {
+            membersWithBudget |= members & (1 << Electorate.Set(index))
         }
     }
 
-    /// Records that a message with this many bytes of values was sent to the members of `set`.
-    mutating func spend(_ bytes: Int, on set: Electorate.Set) {
-        for index in allowances.indices {
+    /// Records that a message with this many bytes of values was sent to the members of `members`.
+    mutating func spend(_ bytes: Int, on members: Electorate.Set) {
+        for index in budgets.indices {
             let bit: Electorate.Set = 1 << Electorate.Set(index)
-            guard set & bit != 0 else { continue }
-            allowances[index].spend(bytes)
-            if !allowances[index].isOpen { open &= ~bit }
+            guard members & bit != 0 else { continue }
+            budgets[index].spend(bytes)
+            if !budgets[index].hasRemaining { membersWithBudget &= ~bit }
         }
     }
 
     func end(_ peers: inout [PeerProgress], now: UInt64, minimumInterval: UInt64) {
-        for index in allowances.indices where allowances[index].isUsed {
-            peers[index].resendWindow.ended(now: now, minimumInterval: minimumInterval)
+        for index in budgets.indices where budgets[index].isUsed {
+            peers[index].resendWindow.endRound(now: now, minimumInterval: minimumInterval)
         }
     }
 }

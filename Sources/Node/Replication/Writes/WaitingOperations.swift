@@ -2,19 +2,19 @@ import KVProtocols
 
 /// A client's operation that waits until the leader has learned its key's chosen record, writes of its key are chosen,
 /// or a read quorum has confirmed the leadership.
-struct Waiting: Sendable {
+struct WaitingOperation: Sendable {
     let id: UInt64
     let operation: Operation
-    let wall: UInt64
+    let wallMilliseconds: UInt64
     /// The confirmation round that this operation waits for; a later round is also sufficient. The round is sent after
     /// the operation arrived.
     var round: UInt64?
     /// For a barrier, the sequence number of the last proposal that must be chosen before the barrier completes.
-    var upTo: UInt64 = 0
+    var lastSequence: UInt64 = 0
     /// The first confirmation round in which the leader sent its versions of the operation's keys to other replicas for
     /// verification (`VersionClaim`); 0 if it has sent none yet.
-    var claimedIn: UInt64 = 0
-    var claimedKeys: Int = 0
+    var firstClaimRound: UInt64 = 0
+    var claimedKeyCount: Int = 0
 }
 
 /// The client operations that a leader has neither responded to nor proposed.
@@ -22,36 +22,38 @@ struct Waiting: Sendable {
 /// Between steps of the state machine, each operation is in exactly one queue. A caller that takes an operation must
 /// respond to it, propose it or queue it again. The leader limits `count` to `MachineSettings.maximumWaiting`.
 struct WaitingOperations: Sendable {
-    private var parked: [Key: [Waiting]] = [:]
+    private var parked: [Key: [WaitingOperation]] = [:]
     private var parkedCount = 0
-    private var confirming: [Waiting] = []
-    /// The number of entries already taken from the front of `confirming`. They are removed in batches.
-    private var confirmingHead = 0
-    private var barriers: [Waiting] = []
+    private var awaitingConfirmation: [WaitingOperation] = []
+    /// The number of entries already taken from the front of `awaitingConfirmation`. They are removed in batches.
+    private var takenConfirmedCount = 0
+    private var barriers: [WaitingOperation] = []
     private var pendingReads = PendingReads()
 
     /// The number of waiting operations. O(1).
-    var count: Int { parkedCount + confirming.count - confirmingHead + barriers.count + pendingReads.reads.count }
+    var count: Int {
+        parkedCount + awaitingConfirmation.count - takenConfirmedCount + barriers.count + pendingReads.reads.count
+    }
 
     /// The IDs of the waiting operations, sorted so that runs are reproducible.
     var ids: [UInt64] {
         var ids = pendingReads.reads.map { $0.id }
-        forEachUndecided { ids.append($0.id) }
+        forEachExceptPendingReads { ids.append($0.id) }
         return ids.sorted()
     }
 
     /// The oldest confirmation round that carried a `VersionClaim` for a waiting operation. O(count).
-    var oldestClaim: UInt64? {
+    var oldestClaimRound: UInt64? {
         var oldest: UInt64?
-        forEachUndecided { if $0.claimedIn != 0 { oldest = min(oldest ?? .max, $0.claimedIn) } }
+        forEachExceptPendingReads { if $0.firstClaimRound != 0 { oldest = min(oldest ?? .max, $0.firstClaimRound) } }
         return oldest
     }
 
-    private func forEachUndecided(_ body: (Waiting) -> Void) {
+    private func forEachExceptPendingReads(_ body: (WaitingOperation) -> Void) {
         for queue in parked.values {
             for waiting in queue { body(waiting) }
         }
-        for waiting in confirming[confirmingHead...] { body(waiting) }
+        for waiting in awaitingConfirmation[takenConfirmedCount...] { body(waiting) }
         for waiting in barriers { body(waiting) }
     }
 
@@ -62,20 +64,20 @@ struct WaitingOperations: Sendable {
 
     func hasParked(on key: Key) -> Bool { parkedCount != 0 && parked[key] != nil }
 
-    mutating func park(_ waiting: Waiting, on key: Key) {
+    mutating func park(_ waiting: WaitingOperation, on key: Key) {
         parked[key, default: []].append(waiting)
         parkedCount += 1
     }
 
     /// Takes all operations that wait for the key, in the order in which they were parked.
-    mutating func takeParked(on key: Key) -> [Waiting]? {
+    mutating func takeParked(on key: Key) -> [WaitingOperation]? {
         guard parkedCount != 0, let queue = parked.removeValue(forKey: key) else { return nil }
         parkedCount -= queue.count
         return queue
     }
 
     /// Returns taken operations to the front of the key's queue.
-    mutating func restore(_ queue: [Waiting], on key: Key) {
+    mutating func restore(_ queue: [WaitingOperation], on key: Key) {
         guard !queue.isEmpty else { return }
         parkedCount += queue.count
         if let later = parked.updateValue(queue, forKey: key) { parked[key]?.append(contentsOf: later) }
@@ -83,19 +85,19 @@ struct WaitingOperations: Sendable {
 
     // MARK: - Waiting for a confirmation
 
-    mutating func awaitConfirmation(_ waiting: Waiting) { confirming.append(waiting) }
+    mutating func awaitConfirmation(_ waiting: WaitingOperation) { awaitingConfirmation.append(waiting) }
 
     /// Takes the first operation if it waits for `round` or an earlier round. Call again until the result is `nil`.
-    mutating func takeConfirmed(upTo round: UInt64) -> Waiting? {
-        if confirmingHead == confirming.count {
-            confirming.removeAll(keepingCapacity: true)
-            confirmingHead = 0
-        } else if confirming[confirmingHead].round ?? 0 <= round {
-            confirmingHead += 1
-            return confirming[confirmingHead - 1]
-        } else if confirmingHead >= 1_024 {
-            confirming.removeFirst(confirmingHead)
-            confirmingHead = 0
+    mutating func takeConfirmed(upTo round: UInt64) -> WaitingOperation? {
+        if takenConfirmedCount == awaitingConfirmation.count {
+            awaitingConfirmation.removeAll(keepingCapacity: true)
+            takenConfirmedCount = 0
+        } else if awaitingConfirmation[takenConfirmedCount].round ?? 0 <= round {
+            takenConfirmedCount += 1
+            return awaitingConfirmation[takenConfirmedCount - 1]
+        } else if takenConfirmedCount >= 1_024 {
+            awaitingConfirmation.removeFirst(takenConfirmedCount)
+            takenConfirmedCount = 0
         }
         return nil
     }
@@ -110,13 +112,13 @@ struct WaitingOperations: Sendable {
 
     var hasBarriers: Bool { !barriers.isEmpty }
 
-    mutating func addBarrier(_ waiting: Waiting) { barriers.append(waiting) }
+    mutating func addBarrier(_ waiting: WaitingOperation) { barriers.append(waiting) }
 
     /// Takes the barriers that are confirmed and depend only on proposals before `sequence`, and returns their IDs.
     mutating func takeBarriers(confirmedUpTo round: UInt64, before sequence: UInt64) -> [UInt64] {
-        let passed = barriers.prefix { $0.round ?? .max <= round && $0.upTo < sequence }.map(\.id)
-        barriers.removeFirst(passed.count)
-        return passed
+        let completedIDs = barriers.prefix { $0.round ?? .max <= round && $0.lastSequence < sequence }.map(\.id)
+        barriers.removeFirst(completedIDs.count)
+        return completedIDs
     }
 
     // MARK: - All queues
@@ -125,11 +127,11 @@ struct WaitingOperations: Sendable {
     /// any.
     mutating func remove(_ ids: Set<UInt64>) -> [(id: UInt64, key: Key?)] {
         var removed = pendingReads.remove(ids).map { (id: $0, key: Key?.none) }
-        func remaining(_ queue: ArraySlice<Waiting>, on key: Key? = nil) -> [Waiting] {
+        func remaining(_ queue: ArraySlice<WaitingOperation>, on key: Key? = nil) -> [WaitingOperation] {
             for waiting in queue where ids.contains(waiting.id) { removed.append((waiting.id, key)) }
             return queue.filter { !ids.contains($0.id) }
         }
-        (confirming, confirmingHead) = (remaining(confirming[confirmingHead...]), 0)
+        (awaitingConfirmation, takenConfirmedCount) = (remaining(awaitingConfirmation[takenConfirmedCount...]), 0)
         barriers = remaining(barriers[...])
         for (key, queue) in parked where queue.contains(where: { ids.contains($0.id) }) {
             let left = remaining(queue[...], on: key)
@@ -140,7 +142,7 @@ struct WaitingOperations: Sendable {
     }
 
     /// - Parameter unchosen: the sequence numbers from the first unchosen proposal to the last proposal.
-    func checkInvariants(confirmation: Confirmation, unchosen: Range<UInt64>) -> [String] {
+    func checkInvariants(confirmation: ConfirmationRounds, unchosen: Range<UInt64>) -> [String] {
         if count == 0, parked.isEmpty { return [] }
         var check = Invariants()
         let ids = ids
@@ -151,15 +153,17 @@ struct WaitingOperations: Sendable {
             previous = id
         }
         for queue in parked.values { check.require(!queue.isEmpty, else: "a key has an empty queue") }
-        func checkRound(of waiting: Waiting) {
+        func checkRound(of waiting: WaitingOperation) {
             check.require(
                 confirmation.isScheduled(waiting.round ?? .max),
                 else: "operation \(waiting.id) waits for a round that was not requested")
         }
-        for waiting in confirming[confirmingHead...] { checkRound(of: waiting) }
+        for waiting in awaitingConfirmation[takenConfirmedCount...] { checkRound(of: waiting) }
         for waiting in barriers { checkRound(of: waiting) }
         for read in pendingReads.reads {
-            check.require(unchosen.contains(read.upTo), else: "read \(read.id) does not wait for an unchosen proposal")
+            check.require(
+                unchosen.contains(read.lastAwaitedSequence),
+                else: "read \(read.id) does not wait for an unchosen proposal")
         }
         return check.violations
     }

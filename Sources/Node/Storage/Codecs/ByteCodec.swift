@@ -13,14 +13,14 @@ struct ByteReader {
     var isAtEnd: Bool { offset == bytes.count }
     var remainingBytes: Int { bytes.count - offset }
 
-    mutating func integer<Number: FixedWidthInteger>(_ type: Number.Type = Number.self) -> Number? {
+    mutating func readInteger<Number: FixedWidthInteger>(_ type: Number.Type = Number.self) -> Number? {
         let width = MemoryLayout<Number>.size
         guard bytes.count - offset >= width else { return nil }
         defer { offset += width }
         return Number(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: Number.self))
     }
 
-    mutating func bytes(_ count: Int) -> UnsafeRawBufferPointer? {
+    mutating func readBytes(_ count: Int) -> UnsafeRawBufferPointer? {
         guard count >= 0, bytes.count - offset >= count else { return nil }
         defer { offset += count }
         return UnsafeRawBufferPointer(rebasing: bytes[offset..<offset + count])
@@ -31,11 +31,11 @@ struct ByteReader {
 struct ByteWriter {
     private(set) var bytes: [UInt8] = []
 
-    mutating func integer(_ number: some FixedWidthInteger) {
+    mutating func writeInteger(_ number: some FixedWidthInteger) {
         withUnsafeBytes(of: number.littleEndian) { bytes.append(contentsOf: $0) }
     }
 
-    mutating func bytes(_ more: [UInt8]) { bytes += more }
+    mutating func writeBytes(_ more: [UInt8]) { bytes += more }
 }
 
 /// Fills memory of a known length from front to back.
@@ -53,7 +53,7 @@ struct FixedWriter {
     }
 
     /// Returns a new array of `length` bytes, which `write` must fill exactly.
-    static func bytes(_ length: Int, _ write: (inout FixedWriter) -> Void) -> [UInt8] {
+    static func makeBytes(_ length: Int, _ write: (inout FixedWriter) -> Void) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: length)
         bytes.withUnsafeMutableBytes { fill($0, write) }
         return bytes
@@ -61,15 +61,17 @@ struct FixedWriter {
 
     private init(_ buffer: UnsafeMutableRawBufferPointer) { self.buffer = buffer }
 
-    mutating func integer<Number: FixedWidthInteger>(_ number: Number) {
-        take(MemoryLayout<Number>.size).storeBytes(of: number.littleEndian, as: Number.self)
+    mutating func writeInteger<Number: FixedWidthInteger>(_ number: Number) {
+        takeNextBytes(MemoryLayout<Number>.size).storeBytes(of: number.littleEndian, as: Number.self)
     }
 
-    mutating func bytes(_ bytes: [UInt8]) { bytes.withUnsafeBytes { take($0.count).copyMemory(from: $0) } }
+    mutating func writeBytes(_ bytes: [UInt8]) {
+        bytes.withUnsafeBytes { takeNextBytes($0.count).copyMemory(from: $0) }
+    }
 
-    mutating func header(_ header: RecordHeader) { header.write(to: take(RecordHeader.length)) }
+    mutating func writeHeader(_ header: RecordHeader) { header.write(to: takeNextBytes(RecordHeader.length)) }
 
-    private mutating func take(_ length: Int) -> UnsafeMutableRawBufferPointer {
+    private mutating func takeNextBytes(_ length: Int) -> UnsafeMutableRawBufferPointer {
         precondition(length <= buffer.count - offset, "an encoding exceeds its computed length")
         defer { offset += length }
         return UnsafeMutableRawBufferPointer(rebasing: buffer[offset..<offset + length])

@@ -12,29 +12,29 @@ import KVProtocols
 /// of the previous members. A missing size is 0. Only states with quorum sizes use format 2, so that binaries of
 /// cluster version 5 can read all other states.
 enum PartitionStateCodec {
-    private static let unsized: UInt8 = 1
-    private static let sized: UInt8 = 2
+    private static let formatWithoutQuorumSizes: UInt8 = 1
+    private static let formatWithQuorumSizes: UInt8 = 2
 
     static func encode(_ state: PartitionState) -> [UInt8] {
         var writer = ByteWriter()
-        let isSized = state.membership.isSized
-        writer.integer(isSized ? sized : unsized)
-        writer.integer(state.membership.epoch)
+        let hasQuorumSizes = state.membership.isSized
+        writer.writeInteger(hasQuorumSizes ? formatWithQuorumSizes : formatWithoutQuorumSizes)
+        writer.writeInteger(state.membership.epoch)
         encode(state.membership.members, into: &writer)
-        writer.integer(UInt8(state.membership.previous == nil ? 0 : 1))
+        writer.writeInteger(UInt8(state.membership.previous == nil ? 0 : 1))
         if let previous = state.membership.previous { encode(previous, into: &writer) }
-        writer.integer(UInt16(state.membership.joined.count))
+        writer.writeInteger(UInt16(state.membership.joined.count))
         for joined in state.membership.joined {
-            writer.integer(joined.node.rawValue)
-            writer.integer(joined.epoch)
+            writer.writeInteger(joined.node.rawValue)
+            writer.writeInteger(joined.epoch)
         }
-        writer.integer(state.promised.counter)
-        writer.integer(state.promised.node.rawValue)
-        writer.integer(state.purgeEpoch)
-        if isSized {
+        writer.writeInteger(state.promised.counter)
+        writer.writeInteger(state.promised.node.rawValue)
+        writer.writeInteger(state.purgeEpoch)
+        if hasQuorumSizes {
             for quorum in [state.membership.quorum, state.membership.previousQuorum] {
-                writer.integer(UInt8(clamping: quorum?.write ?? 0))
-                writer.integer(UInt8(clamping: quorum?.read ?? 0))
+                writer.writeInteger(UInt8(clamping: quorum?.write ?? 0))
+                writer.writeInteger(UInt8(clamping: quorum?.read ?? 0))
             }
         }
         return writer.bytes
@@ -43,26 +43,28 @@ enum PartitionStateCodec {
     /// Decodes a state. Returns `nil` unless the bytes are exactly one state.
     static func decode(_ bytes: UnsafeRawBufferPointer) -> PartitionState? {
         var reader = ByteReader(bytes)
-        guard let format = reader.integer(UInt8.self), unsized...sized ~= format,
-            let epoch = reader.integer(UInt64.self),
-            let members = decodeNodes(&reader), let hasPrevious = reader.integer(UInt8.self), hasPrevious <= 1
+        guard let format = reader.readInteger(UInt8.self), formatWithoutQuorumSizes...formatWithQuorumSizes ~= format,
+            let epoch = reader.readInteger(UInt64.self),
+            let members = decodeNodes(&reader), let hasPrevious = reader.readInteger(UInt8.self), hasPrevious <= 1
         else { return nil }
         var previous: [NodeID]?
         if hasPrevious == 1 {
             guard let nodes = decodeNodes(&reader) else { return nil }
             previous = nodes
         }
-        guard let count = reader.integer(UInt16.self) else { return nil }
+        guard let count = reader.readInteger(UInt16.self) else { return nil }
         var joined: [Membership.Joined] = []
         for _ in 0..<count {
-            guard let node = reader.integer(UInt32.self), let since = reader.integer(UInt64.self) else { return nil }
-            joined.append(Membership.Joined(node: NodeID(node), epoch: since))
+            guard let node = reader.readInteger(UInt32.self), let joinedEpoch = reader.readInteger(UInt64.self) else {
+                return nil
+            }
+            joined.append(Membership.Joined(node: NodeID(node), epoch: joinedEpoch))
         }
-        guard let counter = reader.integer(UInt64.self), let node = reader.integer(UInt32.self),
-            let purgeEpoch = reader.integer(UInt64.self)
+        guard let counter = reader.readInteger(UInt64.self), let node = reader.readInteger(UInt32.self),
+            let purgeEpoch = reader.readInteger(UInt64.self)
         else { return nil }
         var membership = Membership(epoch: epoch, members: members, previous: previous, joined: joined)
-        if format == sized {
+        if format == formatWithQuorumSizes {
             guard let quorum = decodeQuorum(&reader), let previousQuorum = decodeQuorum(&reader) else { return nil }
             membership.quorum = quorum.value
             membership.previousQuorum = previousQuorum.value
@@ -73,23 +75,24 @@ enum PartitionStateCodec {
             purgeEpoch: purgeEpoch)
     }
 
+    /// Decodes a pair of quorum sizes. Returns `nil` for invalid bytes, and a `nil` value if the sizes are missing.
     private static func decodeQuorum(_ reader: inout ByteReader) -> (value: Quorum?, Void)? {
-        guard let write = reader.integer(UInt8.self), let read = reader.integer(UInt8.self),
+        guard let write = reader.readInteger(UInt8.self), let read = reader.readInteger(UInt8.self),
             (write == 0) == (read == 0)
         else { return nil }
         return (write == 0 ? nil : Quorum(write: Int(write), read: Int(read)), ())
     }
 
     private static func encode(_ nodes: [NodeID], into writer: inout ByteWriter) {
-        writer.integer(UInt16(nodes.count))
-        for node in nodes { writer.integer(node.rawValue) }
+        writer.writeInteger(UInt16(nodes.count))
+        for node in nodes { writer.writeInteger(node.rawValue) }
     }
 
     private static func decodeNodes(_ reader: inout ByteReader) -> [NodeID]? {
-        guard let count = reader.integer(UInt16.self) else { return nil }
+        guard let count = reader.readInteger(UInt16.self) else { return nil }
         var nodes: [NodeID] = []
         for _ in 0..<count {
-            guard let node = reader.integer(UInt32.self) else { return nil }
+            guard let node = reader.readInteger(UInt32.self) else { return nil }
             nodes.append(NodeID(node))
         }
         return nodes

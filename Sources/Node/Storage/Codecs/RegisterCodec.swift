@@ -11,31 +11,33 @@ enum RegisterCodec {
     private static let minimumElementBytes = 23
 
     static func encode(_ register: Register) -> [UInt8] {
-        FixedWriter.bytes(length(of: register)) { put(register, into: &$0) }
+        FixedWriter.makeBytes(encodedLength(of: register)) { encode(register, into: &$0) }
     }
 
-    static func put(_ register: Register, into writer: inout FixedWriter) {
-        writer.integer(format)
-        put(register.version, into: &writer)
-        writer.integer(UInt32(register.entries.count))
+    static func encode(_ register: Register, into writer: inout FixedWriter) {
+        writer.writeInteger(format)
+        encodeVersion(register.version, into: &writer)
+        writer.writeInteger(UInt32(register.entries.count))
         for entry in register.entries {
-            writer.integer(UInt32(entry.expected.count))
+            writer.writeInteger(UInt32(entry.expected.count))
             for expectation in entry.expected {
-                put(expectation.key, into: &writer)
-                put(expectation.version, into: &writer)
+                encodeKey(expectation.key, into: &writer)
+                encodeVersion(expectation.version, into: &writer)
             }
-            writer.integer(UInt32(entry.writes.count))
+            writer.writeInteger(UInt32(entry.writes.count))
             for write in entry.writes {
-                put(write.key, into: &writer)
-                writer.header(RecordHeader(write.record))
-                if let value = write.record.value { writer.bytes(value) }
+                encodeKey(write.key, into: &writer)
+                writer.writeHeader(RecordHeader(write.record))
+                if let value = write.record.value { writer.writeBytes(value) }
             }
         }
     }
 
-    static func length(of register: Register) -> Int { register.entries.reduce(25) { $0 + length(of: $1) } }
+    static func encodedLength(of register: Register) -> Int {
+        register.entries.reduce(25) { $0 + encodedEntryLength(of: $1) }
+    }
 
-    private static func length(of entry: Register.Entry) -> Int {
+    private static func encodedEntryLength(of entry: Register.Entry) -> Int {
         let expected = entry.expected.reduce(8) { $0 + 22 + $1.key.bytes.count }
         return entry.writes.reduce(expected) {
             $0 + 2 + $1.key.bytes.count + RecordHeader.length + ($1.record.value?.count ?? 0)
@@ -46,27 +48,28 @@ enum RegisterCodec {
     /// its writes does not match its checksum.
     static func decode(_ bytes: UnsafeRawBufferPointer) -> Register? {
         var reader = ByteReader(bytes)
-        guard reader.integer(UInt8.self) == format, let version = version(&reader),
-            let entries = list(&reader, of: 8, entry), reader.isAtEnd
+        guard reader.readInteger(UInt8.self) == format, let version = decodeVersion(&reader),
+            let entries = decodeList(&reader, minElementBytes: 8, decodeEntry), reader.isAtEnd
         else { return nil }
         return Register(version: version, entries: entries)
     }
 
-    private static func entry(_ reader: inout ByteReader) -> Register.Entry? {
-        guard let expected = list(&reader, of: minimumElementBytes, expectation),
-            let writes = list(&reader, of: minimumElementBytes, write)
+    private static func decodeEntry(_ reader: inout ByteReader) -> Register.Entry? {
+        guard let expected = decodeList(&reader, minElementBytes: minimumElementBytes, decodeExpectation),
+            let writes = decodeList(&reader, minElementBytes: minimumElementBytes, decodeWrite)
         else { return nil }
         return Register.Entry(expected: expected, writes: writes)
     }
 
-    private static func expectation(_ reader: inout ByteReader) -> Register.Expectation? {
-        guard let key = key(&reader), let version = version(&reader) else { return nil }
+    private static func decodeExpectation(_ reader: inout ByteReader) -> Register.Expectation? {
+        guard let key = decodeKey(&reader), let version = decodeVersion(&reader) else { return nil }
         return Register.Expectation(key: key, version: version)
     }
 
-    private static func write(_ reader: inout ByteReader) -> KeyRecord? {
-        guard let key = key(&reader), let bytes = reader.bytes(RecordHeader.length), let header = RecordHeader(bytes),
-            let value = reader.bytes(header.valueLength),
+    private static func decodeWrite(_ reader: inout ByteReader) -> KeyRecord? {
+        guard let key = decodeKey(&reader), let bytes = reader.readBytes(RecordHeader.length),
+            let header = RecordHeader(bytes),
+            let value = reader.readBytes(header.valueLength),
             let record = header.verifiedRecord(of: key, value: value)
         else { return nil }
         return KeyRecord(key: key, record: record)
@@ -75,10 +78,12 @@ enum RegisterCodec {
     /// Decodes a u32 count and that many elements.
     /// - Parameter length: the minimum size of an element, so that a count cannot allocate more memory than the
     ///   remaining bytes justify.
-    private static func list<Element>(
-        _ reader: inout ByteReader, of length: Int, _ element: (inout ByteReader) -> Element?
+    private static func decodeList<Element>(
+        _ reader: inout ByteReader, minElementBytes length: Int, _ element: (inout ByteReader) -> Element?
     ) -> [Element]? {
-        guard let count = reader.integer(UInt32.self), Int(count) <= reader.remainingBytes / length else { return nil }
+        guard let count = reader.readInteger(UInt32.self), Int(count) <= reader.remainingBytes / length else {
+            return nil
+        }
         var elements: [Element] = []
         elements.reserveCapacity(Int(count))
         for _ in 0..<count {
@@ -88,27 +93,27 @@ enum RegisterCodec {
         return elements
     }
 
-    private static func put(_ key: Key, into writer: inout FixedWriter) {
-        writer.integer(UInt16(key.bytes.count))
-        writer.bytes(key.bytes)
+    private static func encodeKey(_ key: Key, into writer: inout FixedWriter) {
+        writer.writeInteger(UInt16(key.bytes.count))
+        writer.writeBytes(key.bytes)
     }
 
-    private static func key(_ reader: inout ByteReader) -> Key? {
-        guard let length = reader.integer(UInt16.self), 1...Key.maximumLength ~= Int(length),
-            let bytes = reader.bytes(Int(length))
+    private static func decodeKey(_ reader: inout ByteReader) -> Key? {
+        guard let length = reader.readInteger(UInt16.self), 1...Key.maximumLength ~= Int(length),
+            let bytes = reader.readBytes(Int(length))
         else { return nil }
         return Key(unchecked: Array(bytes))
     }
 
-    private static func put(_ version: Version, into writer: inout FixedWriter) {
-        writer.integer(version.ballot.counter)
-        writer.integer(version.ballot.node.rawValue)
-        writer.integer(version.sequence)
+    private static func encodeVersion(_ version: Version, into writer: inout FixedWriter) {
+        writer.writeInteger(version.ballot.counter)
+        writer.writeInteger(version.ballot.node.rawValue)
+        writer.writeInteger(version.sequence)
     }
 
-    private static func version(_ reader: inout ByteReader) -> Version? {
-        guard let counter = reader.integer(UInt64.self), let node = reader.integer(UInt32.self),
-            let sequence = reader.integer(UInt64.self)
+    private static func decodeVersion(_ reader: inout ByteReader) -> Version? {
+        guard let counter = reader.readInteger(UInt64.self), let node = reader.readInteger(UInt32.self),
+            let sequence = reader.readInteger(UInt64.self)
         else { return nil }
         return Version(ballot: Ballot(counter: counter, node: NodeID(node)), sequence: sequence)
     }

@@ -10,7 +10,7 @@ import Synchronization
 /// deleted. After a crash, the copy that was in progress starts over.
 package final class BackendChanger: Sendable {
     /// A type of backend with its options.
-    package struct Choice: Sendable {
+    package struct BackendSpec: Sendable {
         package var type: String
         /// The display name. A plugin chooses its own.
         package var name: String
@@ -30,41 +30,42 @@ package final class BackendChanger: Sendable {
     }
 
     package struct Settings: Sendable {
-        package var partitions: Int
+        package var partitionCount: Int
         /// The free disk space, in bytes, that a copy must leave.
         package var reserveBytes = 0
-        /// Whether the caller guarantees that nothing writes to the backend until `finishNow` has returned.
-        package var isIdle = false
+        /// Whether the caller guarantees that nothing writes to the backend until `attemptChange` has returned.
+        package var hasNoWriters = false
         /// Returns the names of the node's metadata entries, excluding the entries that the storage layer owns.
         package var metadataNames: @Sendable (any StorageBackend) throws(StorageError) -> [String]
         /// Returns the store in the given directory that an earlier change left behind, if any; see
         /// `DataDirectory.removeLeftovers`.
         package var findLeftover: @Sendable (String) throws(StorageError) -> DataDirectory.Leftover?
         /// Called when a change starts, finishes or fails.
-        package var notify: @Sendable (BackendChange) -> Void = { _ in }
+        package var onStatusChange: @Sendable (BackendChange) -> Void = { _ in }
         var limits = LiveCopy.stepLimits
 
         package init(
-            partitions: Int, metadataNames: @escaping @Sendable (any StorageBackend) throws(StorageError) -> [String],
+            partitionCount: Int,
+            metadataNames: @escaping @Sendable (any StorageBackend) throws(StorageError) -> [String],
             findLeftover: @escaping @Sendable (String) throws(StorageError) -> DataDirectory.Leftover?
         ) {
-            self.partitions = partitions
+            self.partitionCount = partitionCount
             self.metadataNames = metadataNames
             self.findLeftover = findLeftover
         }
     }
 
     private struct State {
-        var current: Choice
+        var current: BackendSpec
         /// The backend to change to; `nil` unless a change is pending or must be retried.
-        var target: Choice?
+        var target: BackendSpec?
         var change: BackendChange?
         var isStopping = false
     }
 
-    private static let firstRetryMilliseconds = 10_000
-    private static let lastRetryMilliseconds = 600_000
-    private static let stopped = StorageError(.closed, "the process is stopping")
+    private static let initialRetryDelayMilliseconds = 10_000
+    private static let maxRetryDelayMilliseconds = 600_000
+    private static let stoppingError = StorageError(.closed, "the process is stopping")
 
     package let backend: ChangingBackend
     private let directory: DataDirectory
@@ -76,10 +77,11 @@ package final class BackendChanger: Sendable {
     ///   - opened: the backend in `directory.backendPath`, which `current` describes.
     ///   - target: the backend to change to, if any. An interrupted change is completed in either case.
     package init(
-        _ opened: any StorageBackend, as current: Choice, changingTo target: Choice?, in directory: DataDirectory,
+        _ opened: any StorageBackend, as current: BackendSpec, changingTo target: BackendSpec?,
+        in directory: DataDirectory,
         settings: Settings
     ) {
-        backend = ChangingBackend(opened, changesType: target != nil, isIdle: settings.isIdle) {
+        backend = ChangingBackend(opened, changesType: target != nil, isIdle: settings.hasNoWriters) {
             directory.currentMarker.level
         }
         self.directory = directory
@@ -90,10 +92,10 @@ package final class BackendChanger: Sendable {
     }
 
     /// The backend that is currently in use.
-    package var current: Choice { state.look { $0.current } }
+    package var current: BackendSpec { state.withState { $0.current } }
 
     /// The status of the latest change, which may have finished or failed.
-    package var change: BackendChange? { state.look { $0.change } }
+    package var change: BackendChange? { state.withState { $0.change } }
 
     /// Starts a thread that performs the pending change and any later ones, until `stop` is called or the backend is
     /// closed. A failed conversion is retried after 10 seconds, and then at growing intervals.
@@ -123,55 +125,57 @@ package final class BackendChanger: Sendable {
     }
 
     private func run() {
-        var delay = Self.firstRetryMilliseconds
+        var delay = Self.initialRetryDelayMilliseconds
         while state.wait({ $0.isStopping ? false : $0.target.map { _ in true } }) {
-            finishNow()
-            guard state.look({ $0.change?.state == .failed && $0.target != nil }) else { continue }
+            attemptChange()
+            guard state.withState({ $0.change?.state == .failed && $0.target != nil }) else { continue }
             _ = state.wait(milliseconds: delay) { $0.isStopping || $0.change?.state == .running ? () : nil }
-            delay = min(2 * delay, Self.lastRetryMilliseconds)
+            delay = min(2 * delay, Self.maxRetryDelayMilliseconds)
         }
     }
 
     /// Makes one attempt at the pending change on the calling thread. The outcome is reported in `change`.
-    package func finishNow() {
-        guard let target = state.look({ $0.target }) else { return }
+    package func attemptChange() {
+        guard let target = state.withState({ $0.target }) else { return }
         do throws(StorageError) {
             let before = try backend.statistics().bytesOnDisk
-            report(targetRemains: true) { ($0.state, $0.error, $0.bytesBefore) = (.running, nil, before) }
+            reportStatus(keepsTarget: true) { ($0.state, $0.error, $0.bytesBefore) = (.running, nil, before) }
             // A backend that is not durable has nothing on disk to compact.
             let isCompaction = change?.isCompaction != false
             if backend.capabilities.durable || !isCompaction {
                 let space = try SpaceCheck(
                     directory: directory, reserveBytes: settings.reserveBytes, isCompaction: isCompaction)
-                if !directory.currentMarker.isStaged { try move(to: target, space, percents: 0..<50) }
-                try move(to: target, space, percents: 50..<100)
+                if !directory.currentMarker.isStaged { try moveData(to: target, space, progressRange: 0..<50) }
+                try moveData(to: target, space, progressRange: 50..<100)
             }
             let after = try backend.statistics().bytesOnDisk
-            report(targetRemains: false) { ($0.state, $0.percent, $0.bytesAfter) = (.finished, 100, after) }
+            reportStatus(keepsTarget: false) { ($0.state, $0.percent, $0.bytesAfter) = (.finished, 100, after) }
         } catch {
-            guard !state.look({ $0.isStopping }) else { return }
+            guard !state.withState({ $0.isStopping }) else { return }
             // A failed compaction is not retried, unless it has left the data in the staging directory.
-            let isInPlace = !directory.awaitsSecondCopy && isCurrent(target)
-            report(targetRemains: !isInPlace) { ($0.state, $0.error) = (.failed, error.description) }
+            let needsNoRetry = !directory.awaitsSecondCopy && isCurrent(target)
+            reportStatus(keepsTarget: !needsNoRetry) { ($0.state, $0.error) = (.failed, error.description) }
         }
     }
 
-    private func isCurrent(_ target: Choice) -> Bool { (current.type, current.name) == (target.type, target.name) }
+    private func isCurrent(_ target: BackendSpec) -> Bool { (current.type, current.name) == (target.type, target.name) }
 
-    private func report(targetRemains: Bool, _ update: (inout BackendChange) -> Void) {
+    /// Updates the status of the change and publishes it. Clears the pending target unless the change must continue or
+    /// be retried.
+    private func reportStatus(keepsTarget: Bool, _ update: (inout BackendChange) -> Void) {
         let change = state.update { state -> BackendChange? in
             guard var change = state.change else { return nil }
             update(&change)
             state.change = change
-            if !targetRemains { state.target = nil }
+            if !keepsTarget { state.target = nil }
             return change
         }
-        if let change { settings.notify(change) }
+        if let change { settings.onStatusChange(change) }
     }
 
     /// Copies the data to its other location (the staging directory or the data directory), and deletes it from the
     /// current location.
-    private func move(to target: Choice, _ space: SpaceCheck, percents: Range<Int>) throws(StorageError) {
+    private func moveData(to target: BackendSpec, _ space: SpaceCheck, progressRange: Range<Int>) throws(StorageError) {
         // If an earlier switch to a copy has an unknown outcome, the next start may use the other location, so that
         // location must not be touched.
         guard try !backend.dropCopy().isNeeded else {
@@ -180,8 +184,8 @@ package final class BackendChanger: Sendable {
         try directory.removeLeftovers(find: settings.findLeftover)
         let previous: any StorageBackend
         do throws(StorageError) {
-            guard try beginCopy(to: target, space) else { return try stayOnNamedStore() }
-            previous = try completeCopy(to: target, space, percents: percents)
+            guard try beginCopy(to: target, space) else { return try finishWithoutSecondStore() }
+            previous = try completeCopy(to: target, space, percents: progressRange)
         } catch {
             let (copy, isNeeded) = try backend.dropCopy()
             if isNeeded { try copy?.close() } else { try discard(copy) }
@@ -194,7 +198,7 @@ package final class BackendChanger: Sendable {
     /// Handles a change whose target turns out to be the store that is already in use, because the backend's options
     /// fix the store's location. Completes the change if only the second copy remained.
     /// - Throws: `.unsupported` if the first copy has not been made.
-    private func stayOnNamedStore() throws(StorageError) {
+    private func finishWithoutSecondStore() throws(StorageError) {
         guard directory.awaitsSecondCopy else {
             throw StorageError(
                 .unsupported,
@@ -208,7 +212,7 @@ package final class BackendChanger: Sendable {
     /// Opens the store for a copy, and marks it as belonging to this data directory.
     /// - Returns: `nil` if the target's options refer to the store that is in use. Discarding that store as a failed
     ///   copy would destroy the data.
-    private func openCopy(to target: Choice, in path: String) throws(StorageError) -> (any StorageBackend)? {
+    private func openCopy(to target: BackendSpec, in path: String) throws(StorageError) -> (any StorageBackend)? {
         let copy: any StorageBackend
         do throws(StorageError) {
             copy = try target.open(path)
@@ -216,19 +220,19 @@ package final class BackendChanger: Sendable {
             guard error.code == .inUse, isCurrent(target) else { throw error }
             return nil
         }
-        let ownership = StoreOwnership(of: copy, partitions: settings.partitions)
-        var isOwn: Bool = false
+        let ownership = StoreOwnership(of: copy, partitions: settings.partitionCount)
+        var ownsStore: Bool = false
         do throws(StorageError) {
-            if let isEmpty = try inspect(ownership, of: target) {
-                isOwn = true
+            if let isEmpty = try checkTargetStore(ownership, of: target) {
+                ownsStore = true
                 // Wipe the records of an interrupted copy, because some may have been deleted from the source since the
                 // interruption.
-                if !isEmpty { try copy.apply((0..<settings.partitions).map { .wipe(PartitionID(UInt16($0))) }) }
+                if !isEmpty { try copy.apply((0..<settings.partitionCount).map { .wipe(PartitionID(UInt16($0))) }) }
                 try ownership.claim(for: directory.identity)
                 return copy
             }
         } catch {
-            if isOwn, error.code != .foreign { try discard(copy) } else { try copy.close() }
+            if ownsStore, error.code != .foreign { try discard(copy) } else { try copy.close() }
             throw error
         }
         try copy.close()
@@ -238,24 +242,24 @@ package final class BackendChanger: Sendable {
     /// Checks whether the target's store may be used for a copy.
     /// - Returns: whether the store is empty, or `nil` if it is the store that is in use.
     /// - Throws: `.foreign` if the store has data that is not from an interrupted copy.
-    private func inspect(_ ownership: StoreOwnership, of target: Choice) throws(StorageError) -> Bool? {
+    private func checkTargetStore(_ ownership: StoreOwnership, of target: BackendSpec) throws(StorageError) -> Bool? {
         // Read the source's state first. If a node has served from the source, and afterwards the target shows that no
         // node has served from it, the two cannot be the same store.
-        let sourceHasServed: Bool = try StoreOwnership(of: backend, partitions: 0).content().hasServed
+        let sourceHasServed: Bool = try StoreOwnership(of: backend, partitions: 0).inspect().hasBeenUsed
         let found: StoreOwnership.Content = try ownership.check(for: directory.identity)
         guard found.owner != nil else { return true }
         if isCurrent(target) { return nil }
-        guard sourceHasServed, !found.hasServed else { throw StoreOwnership.notEmpty }
+        guard sourceHasServed, !found.hasBeenUsed else { throw StoreOwnership.notEmptyError }
         return false
     }
 
     /// Creates the empty copy, and runs all checks that are possible before records are copied.
     /// - Returns: `false` if there is no second store; see `openCopy`.
-    private func beginCopy(to target: Choice, _ space: SpaceCheck) throws(StorageError) -> Bool {
-        try space.require(SpaceCheck.estimate(backend, partitions: settings.partitions))
-        let path = try directory.makeCopyPath()
+    private func beginCopy(to target: BackendSpec, _ space: SpaceCheck) throws(StorageError) -> Bool {
+        try space.requireFreeSpace(SpaceCheck.estimateCopyBytes(backend, partitions: settings.partitionCount))
+        let path = try directory.createCopyDirectory()
         guard let copy = try openCopy(to: target, in: path) else { return false }
-        try backend.beginCopy(to: copy, partitions: settings.partitions, limits: settings.limits)
+        try backend.beginCopy(to: copy, partitions: settings.partitionCount, limits: settings.limits)
         guard backend.capabilities.durable, copy.capabilities.durable else {
             throw StorageError(.unsupported, "both backends must store their data on disk; restore the previous type")
         }
@@ -264,42 +268,48 @@ package final class BackendChanger: Sendable {
     }
 
     /// Fills and verifies the copy, and switches to it at the end of a flush. Returns the previous backend.
-    private func completeCopy(to target: Choice, _ space: SpaceCheck, percents: Range<Int>) throws(StorageError)
+    private func completeCopy(to target: BackendSpec, _ space: SpaceCheck, percents: Range<Int>) throws(StorageError)
         -> any StorageBackend
     {
-        let work = 2 * Double(max(1, try backend.statistics().keys))
-        while !state.look({ $0.isStopping }) {
-            try space.require(0)
+        let totalRecordsToHandle = 2 * Double(max(1, try backend.statistics().keys))
+        while !state.withState({ $0.isStopping }) {
+            try space.requireFreeSpace(0)
             let (stage, handled) = try backend.withCopy { copy throws(StorageError) in
                 try copy.step()
                 return (copy.stage, copy.handledRecords)
             }
-            let share = min(1, Double(handled) / work)
-            state.look { $0.change?.percent = percents.lowerBound + Int(share * Double(percents.count - 1)) }
+            let fractionDone = min(1, Double(handled) / totalRecordsToHandle)
+            state.withState {
+                $0.change?.percent = percents.lowerBound + Int(fractionDone * Double(percents.count - 1))
+            }
             if stage == .copied {
                 try backend.reopenCopy { () throws(StorageError) in
                     try target.open(directory.moveCopyToUnusedLocation(target.files))
                 }
             } else if stage == .verified {
-                if let previous = try switchOver(to: target, space) { return previous }
+                if let previous = try attemptSwitch(to: target, space) { return previous }
                 _ = state.wait(milliseconds: 2) { $0.isStopping ? () : nil }
             }
         }
-        throw Self.stopped
+        throw Self.stoppingError
     }
 
-    private func switchOver(to target: Choice, _ space: SpaceCheck) throws(StorageError) -> (any StorageBackend)? {
+    /// Switches to the verified copy. Returns the previous backend, or `nil` if the switch is not possible yet.
+    private func attemptSwitch(to target: BackendSpec, _ space: SpaceCheck) throws(StorageError) -> (
+        any StorageBackend
+    )? {
         if !directory.currentMarker.isStaged {
             // Check that the second copy will fit. It will be as large as the first copy, and can use the space that
             // deleting the original frees.
             let size = try backend.withCopy { copy throws(StorageError) in try copy.target.statistics().bytesOnDisk }
-            try space.require(size - min(size, backend.statistics().bytesOnDisk))
+            try space.requireFreeSpace(size - min(size, backend.statistics().bytesOnDisk))
         }
         return try backend.switchToCopy(nodeNames: settings.metadataNames) { () throws(StorageError) in
             try directory.switchLocation(toBackend: target.type)
         }
     }
 
+    /// Deletes a backend that does not hold the live data, and any leftover files.
     private func discard(_ unused: (any StorageBackend)?) throws(StorageError) {
         var find = settings.findLeftover
         do throws(StorageError) {

@@ -4,13 +4,13 @@ import Synchronization
 /// A backend that can be replaced by a copy of itself while it is in use. Reads never wait for the copy. Write batches
 /// alternate with the steps of the copy.
 ///
-/// `@unchecked Sendable`: `writing` is accessed only inside `exclusively`.
+/// `@unchecked Sendable`: `writeState` is accessed only inside `exclusively`.
 package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     /// A backend, and the number of calls that are reading it.
     private final class ActiveBackend: Sendable {
         let backend: any StorageBackend
         let capabilities: BackendCapabilities
-        let readers = Atomic(0)
+        let readerCount = Atomic(0)
 
         init(_ backend: any StorageBackend, capabilities: BackendCapabilities) {
             self.backend = backend
@@ -18,27 +18,29 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         }
     }
 
-    private struct Writing {
+    private struct WriteState {
         var copy: LiveCopy?
         /// The error that aborted `copy`, which no longer receives the backend's writes.
         var copyFailure: StorageError?
         /// The error of a switch to the copy whose outcome is unknown. The next start may open either the backend or
         /// the copy, so neither may be modified.
-        var poison: StorageError?
+        var failedSwitchError: StorageError?
         /// Whether the latest batch completed a flush. Initially `false` unless the backend is idle, because a crash
         /// may have left a batch partly applied, and only the next complete flush repairs such a batch.
         var isBetweenFlushes: Bool
-        var permittedLevel = 0
+        /// The cluster version whose formats the backend has been permitted to use.
+        var permittedClusterVersion = 0
     }
 
-    private let served: Mutex<ActiveBackend>
+    private let activeBackend: Mutex<ActiveBackend>
     private let level: @Sendable () -> Int
-    private let turns = Monitor((next: 0, current: 0))
+    /// The state of `exclusively`: the next ticket to hand out, and the ticket that holds the lock.
+    private let ticketLock = Monitor((next: 0, current: 0))
     /// Whether batches must wait, because the copy is closed and its list of missed changes is full.
     private let isPaused = Monitor(false)
     private let beforeClose = Mutex<(@Sendable () -> Void)?>(nil)
     private let cachedGainsFromMigration = Atomic(false)
-    private var writing: Writing
+    private var writeState: WriteState
 
     /// - Parameters:
     ///   - changesType: whether a backend of another type will take over. Until then, batches are reported as not
@@ -49,58 +51,59 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     init(_ backend: any StorageBackend, changesType: Bool, isIdle: Bool, level: @escaping @Sendable () -> Int) {
         var capabilities = backend.capabilities
         if changesType { capabilities.atomicBatches = false }
-        served = Mutex(ActiveBackend(backend, capabilities: capabilities))
-        writing = Writing(isBetweenFlushes: isIdle)
+        activeBackend = Mutex(ActiveBackend(backend, capabilities: capabilities))
+        writeState = WriteState(isBetweenFlushes: isIdle)
         self.level = level
     }
 
-    private var current: any StorageBackend { served.locked { $0 }.backend }
+    private var current: any StorageBackend { activeBackend.locked { $0 }.backend }
 
-    private func reading<Value>(_ body: (any StorageBackend) throws(StorageError) -> Value) throws(StorageError)
+    private func withBackendForReading<Value>(_ body: (any StorageBackend) throws(StorageError) -> Value)
+        throws(StorageError)
         -> Value
     {
-        let served = served.locked { served in
-            served.readers.add(1, ordering: .relaxed)
+        let served = activeBackend.locked { served in
+            served.readerCount.add(1, ordering: .relaxed)
             return served
         }
-        defer { served.readers.subtract(1, ordering: .releasing) }
+        defer { served.readerCount.subtract(1, ordering: .releasing) }
         return try body(served.backend)
     }
 
     /// Runs `body` exclusively, with callers served in order of arrival. With a mutex, the copy could starve the
     /// flusher.
     private func exclusively<Value>(_ body: () throws(StorageError) -> Value) throws(StorageError) -> Value {
-        let ticket = turns.look { turns in
-            defer { turns.next += 1 }
-            return turns.next
+        let ticket = ticketLock.withState { tickets in
+            defer { tickets.next += 1 }
+            return tickets.next
         }
-        turns.wait { $0.current == ticket ? () : nil }
-        defer { turns.update { $0.current += 1 } }
+        ticketLock.wait { $0.current == ticket ? () : nil }
+        defer { ticketLock.update { $0.current += 1 } }
         return try body()
     }
 
     // MARK: StorageBackend
 
-    package var capabilities: BackendCapabilities { served.locked { $0 }.capabilities }
+    package var capabilities: BackendCapabilities { activeBackend.locked { $0 }.capabilities }
 
     package func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
-        try reading { backend throws(StorageError) in try backend.read(partition, key) }
+        try withBackendForReading { backend throws(StorageError) in try backend.read(partition, key) }
     }
 
     package func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
-        try reading { backend throws(StorageError) in try backend.version(partition, key) }
+        try withBackendForReading { backend throws(StorageError) in try backend.version(partition, key) }
     }
 
     package func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
-        try reading { backend throws(StorageError) in try backend.scan(request) }
+        try withBackendForReading { backend throws(StorageError) in try backend.scan(request) }
     }
 
     package func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]? {
-        try reading { backend throws(StorageError) in try backend.metadata(scope, name) }
+        try withBackendForReading { backend throws(StorageError) in try backend.metadata(scope, name) }
     }
 
     package func statistics() throws(StorageError) -> BackendStatistics {
-        try reading { backend throws(StorageError) in
+        try withBackendForReading { backend throws(StorageError) in
             cachedGainsFromMigration.store(
                 (backend as? any UpgradableBackend)?.gainsFromMigration == true, ordering: .relaxed)
             return try backend.statistics()
@@ -117,33 +120,36 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     package func apply(_ batch: [StorageOperation]) throws(StorageError) {
         isPaused.wait { $0 ? nil : () }
         try exclusively { () throws(StorageError) in
-            if let poison = writing.poison { throw poison }
-            writing.isBetweenFlushes = false
+            if let failedSwitchError = writeState.failedSwitchError { throw failedSwitchError }
+            writeState.isBetweenFlushes = false
             do throws(StorageError) {
                 try permitFormats()
                 try current.apply(batch)
             } catch {
                 // Abort the copy, because part of the batch may have been applied. If the disk is full, the node also
                 // needs the copy's space.
-                writing.copyFailure = error
+                writeState.copyFailure = error
                 throw error
             }
-            if case .metadata(.node, StorageCheckpoint.name, _)? = batch.last { writing.isBetweenFlushes = true }
-            guard writing.copyFailure == nil else { return }
-            do throws(StorageError) { try writing.copy?.repeatInTarget(batch) } catch { writing.copyFailure = error }
-            if writing.copy?.mustPauseBatches == true { isPaused.update { $0 = true } }
+            if case .metadata(.node, StorageCheckpoint.name, _)? = batch.last { writeState.isBetweenFlushes = true }
+            guard writeState.copyFailure == nil else { return }
+            do throws(StorageError) { try writeState.copy?.repeatInTarget(batch) } catch {
+                writeState.copyFailure = error
+            }
+            if writeState.copy?.mustPauseBatches == true { isPaused.update { $0 = true } }
         }
     }
 
+    /// Permits the backend to use newer formats if the cluster version has increased.
     private func permitFormats() throws(StorageError) {
         let level = level()
-        guard level > writing.permittedLevel else { return }
+        guard level > writeState.permittedClusterVersion else { return }
         do throws(StorageError) {
             try (current as? any UpgradableBackend)?.permitFormats(of: level)
         } catch  where error.code == .full {
             // Ignore the error, because the old format keeps working and this batch may free space.
         }
-        writing.permittedLevel = level
+        writeState.permittedClusterVersion = level
     }
 
     package func close() throws(StorageError) {
@@ -165,7 +171,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     /// Begins a copy, which must end with `switchToCopy` or `dropCopy`.
     func beginCopy(to target: any StorageBackend, partitions: Int, limits: FlushJob.Limits) throws(StorageError) {
         let copy = LiveCopy(from: current, to: target, partitions: partitions, limits: limits)
-        try exclusively { (writing.copy, writing.copyFailure) = (copy, nil) }
+        try exclusively { (writeState.copy, writeState.copyFailure) = (copy, nil) }
     }
 
     /// Closes the copy's backend and replaces it with the result of `open`. Batches are still applied to the backend in
@@ -186,12 +192,12 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     /// - Throws: the error that aborted the copy, if any.
     func withCopy<Value>(_ body: (LiveCopy) throws(StorageError) -> Value) throws(StorageError) -> Value {
         try exclusively { () throws(StorageError) in
-            if let failure = writing.copyFailure { throw failure }
-            guard let copy = writing.copy else { throw StorageError(.closed, "no copy is in progress") }
+            if let failure = writeState.copyFailure { throw failure }
+            guard let copy = writeState.copy else { throw StorageError(.closed, "no copy is in progress") }
             do throws(StorageError) {
                 return try body(copy)
             } catch {
-                writing.copyFailure = error
+                writeState.copyFailure = error
                 throw error
             }
         }
@@ -205,23 +211,25 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         nodeNames: (any StorageBackend) throws(StorageError) -> [String], commit: () throws(StorageError) -> Void
     ) throws(StorageError) -> (any StorageBackend)? {
         let previous = try withCopy { copy throws(StorageError) -> ActiveBackend? in
-            guard writing.isBetweenFlushes else { return nil }
+            guard writeState.isBetweenFlushes else { return nil }
             guard try copy.finish(nodeNames: nodeNames(current)) else { return nil }
             do throws(StorageError) {
                 try commit()
             } catch {
-                if error.code == .poisoned { writing.poison = error }
+                if error.code == .poisoned { writeState.failedSwitchError = error }
                 throw error
             }
-            (writing.copy, writing.permittedLevel) = (nil, 0)
+            (writeState.copy, writeState.permittedClusterVersion) = (nil, 0)
             let next = ActiveBackend(copy.target, capabilities: copy.target.capabilities)
-            return served.locked { served in
+            return activeBackend.locked { served in
                 defer { served = next }
                 return served
             }
         }
         guard let previous else { return nil }
-        while previous.readers.load(ordering: .acquiring) > 0 { _ = turns.wait(milliseconds: 1) { _ -> Void? in nil } }
+        while previous.readerCount.load(ordering: .acquiring) > 0 {
+            _ = ticketLock.wait(milliseconds: 1) { _ -> Void? in nil }
+        }
         return previous.backend
     }
 
@@ -231,8 +239,8 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     func dropCopy() throws(StorageError) -> (target: (any StorageBackend)?, isNeeded: Bool) {
         defer { isPaused.update { $0 = false } }
         return try exclusively {
-            let copy = writing.copy.take()
-            return (copy?.stage == .closed ? nil : copy?.target, writing.poison != nil)
+            let copy = writeState.copy.take()
+            return (copy?.stage == .closed ? nil : copy?.target, writeState.failedSwitchError != nil)
         }
     }
 }

@@ -2,59 +2,60 @@ import KVProtocols
 
 /// Copies the data of a stopped node from one open backend to another, and verifies the copy.
 struct ConversionCopy {
-    private let old: any StorageBackend
-    private let new: any StorageBackend
+    private let source: any StorageBackend
+    private let target: any StorageBackend
     private let partitions: Int
-    private let seed: UInt64
+    private let digestSeed: UInt64
     private let limits: FlushJob.Limits
+    /// The name of the metadata entry in the new backend that holds the progress of the copy.
     private let progressName: String
     private let report: (StorageConversion.Progress) -> Void
-    private let total: UInt64
+    private let totalRecords: UInt64
     private(set) var summary = StorageConversion.Summary(records: 0, bytes: 0, wasResumed: false)
 
     /// For each partition, the digest of the records read from the old backend while copying; `nil` for partitions that
     /// were copied by an earlier, interrupted run.
     private var digests: [PartitionDigest?]
     /// The metadata written to the new backend, which is read back for verification.
-    private var written: [StorageOperation] = []
+    private var writtenMetadata: [StorageOperation] = []
 
     init(
-        from old: any StorageBackend, to new: any StorageBackend, partitions: Int, seed: UInt64,
+        from source: any StorageBackend, to target: any StorageBackend, partitions: Int, digestSeed: UInt64,
         limits: FlushJob.Limits, progressName: String, report: @escaping (StorageConversion.Progress) -> Void
     ) throws(StorageError) {
-        self.old = old
-        self.new = new
+        self.source = source
+        self.target = target
         self.partitions = partitions
-        self.seed = seed
+        self.digestSeed = digestSeed
         self.limits = limits
         self.progressName = progressName
         self.report = report
-        total = try old.statistics().keys
+        totalRecords = try source.statistics().keys
         digests = [PartitionDigest?](repeating: nil, count: partitions)
     }
 
     /// Copies every record that has not been copied yet, and saves the progress with each batch. The saved progress is
     /// never ahead of the copied records, even after a crash: if the new backend's batches are not atomic, the progress
     /// is saved in a separate, later batch.
-    mutating func records() throws(StorageError) {
+    mutating func copyRecords() throws(StorageError) {
         var (partition, after) = try savedProgress()
         summary.wasResumed = partition > 0 || after != nil
         while partition < partitions {
-            let isWhole = after == nil
+            let startsAtFirstKey = after == nil
             var digest = PartitionDigest()
-            var pages = RecordPages(old, PartitionID(UInt16(partition)), after: after, limits: limits)
+            var pages = RecordPages(source, PartitionID(UInt16(partition)), after: after, limits: limits)
             while let page = try pages.next() {
                 var batch: [StorageOperation] = []
                 for (key, record) in page {
-                    digest.update(key, from: nil, to: record.version, seed: seed)
+                    digest.update(key, from: nil, to: record.version, seed: digestSeed)
                     summary.records += 1
                     summary.bytes += UInt64(key.bytes.count + (record.value?.count ?? 0))
                     batch.append(.put(PartitionID(UInt16(partition)), key, record))
                 }
                 try apply(batch, reaching: (partition, page.last?.key))
-                report(StorageConversion.Progress(stage: .copying, records: summary.records, total: total))
+                report(StorageConversion.Progress(stage: .copying, records: summary.records, total: totalRecords))
             }
-            digests[partition] = isWhole ? digest : nil
+            digests[partition] = startsAtFirstKey ? digest : nil
             partition += 1
             after = nil
         }
@@ -62,21 +63,21 @@ struct ConversionCopy {
     }
 
     /// Copies the metadata of the node and of the storage layer. The checkpoint is written last.
-    mutating func metadata(_ nodeNames: [String], checkpoint: StorageCheckpoint) throws(StorageError) {
+    mutating func copyMetadata(_ nodeNames: [String], checkpoint: StorageCheckpoint) throws(StorageError) {
         for partition in 0..<partitions {
             let scope = MetadataScope.partition(PartitionID(UInt16(partition)))
-            written += try Self.stateAndRegister(of: PartitionID(UInt16(partition)), in: old)
+            writtenMetadata += try Self.stateAndRegister(of: PartitionID(UInt16(partition)), in: source)
             if let bytes = try digestBytes(of: partition, scope) {
-                written.append(.metadata(scope, StorageCheckpoint.digestName, bytes))
+                writtenMetadata.append(.metadata(scope, StorageCheckpoint.digestName, bytes))
             }
         }
         for name in nodeNames + [StorageManifest.name] {
-            if let bytes = try old.metadata(.node, name) { written.append(.metadata(.node, name, bytes)) }
+            if let bytes = try source.metadata(.node, name) { writtenMetadata.append(.metadata(.node, name, bytes)) }
         }
-        if !written.isEmpty { try new.apply(written) }
-        let last = StorageOperation.metadata(.node, StorageCheckpoint.name, checkpoint.bytes)
-        try new.apply([last])
-        written.append(last)
+        if !writtenMetadata.isEmpty { try target.apply(writtenMetadata) }
+        let checkpointWrite = StorageOperation.metadata(.node, StorageCheckpoint.name, checkpoint.bytes)
+        try target.apply([checkpointWrite])
+        writtenMetadata.append(checkpointWrite)
     }
 
     /// Returns the operations that store a partition's state and transaction record: all of its metadata except the
@@ -86,7 +87,7 @@ struct ConversionCopy {
     ) throws(StorageError) -> [StorageOperation] {
         let (scope, name) = (MetadataScope.partition(partition), StorageCheckpoint.stateName)
         let state: [StorageOperation] = try backend.metadata(scope, name).map { [.metadata(scope, name, $0)] } ?? []
-        return try state + BackendRegister.read(backend, partition).map { .metadata(scope, $0.name, $0.bytes) }
+        return try state + BackendRegister.readParts(backend, partition).map { .metadata(scope, $0.name, $0.bytes) }
     }
 
     /// Returns the encoded digest to store in the new backend: the old backend's stored digest, or the digest of the
@@ -95,43 +96,43 @@ struct ConversionCopy {
     /// A stored digest that differs from the records is copied unchanged, because the node needs that mismatch to
     /// detect the corruption and quarantine the replica.
     private mutating func digestBytes(of partition: Int, _ scope: MetadataScope) throws(StorageError) -> [UInt8]? {
-        let wanted = try wantedDigest(of: partition)
-        let bytes = try old.metadata(scope, StorageCheckpoint.digestName)
+        let recordsDigest = try sourceDigest(of: partition)
+        let bytes = try source.metadata(scope, StorageCheckpoint.digestName)
         let stored: PartitionDigest? =
             if let bytes { bytes.withUnsafeBytes { DigestCodec.decode($0) } ?? nil } else { PartitionDigest() }
-        if stored == wanted { return bytes }
+        if stored == recordsDigest { return bytes }
         summary.inconsistentPartitions += 1
-        return stored == nil ? DigestCodec.encode(wanted) : bytes
+        return stored == nil ? DigestCodec.encode(recordsDigest) : bytes
     }
 
     /// Returns the digest of the partition's records in the old backend.
-    private mutating func wantedDigest(of partition: Int) throws(StorageError) -> PartitionDigest {
+    private mutating func sourceDigest(of partition: Int) throws(StorageError) -> PartitionDigest {
         if let digest = digests[partition] { return digest }
-        let digest = try digest(of: old, partition) { _ in }
+        let digest = try digest(of: source, partition) { _ in }
         digests[partition] = digest
         return digest
     }
 
     /// Reads back all data in the new backend. Verifies each record, compares each partition's keys and versions with
-    /// the old backend's, and compares the metadata with `written`.
-    mutating func compare() throws(StorageError) {
+    /// the old backend's, and compares the metadata with `writtenMetadata`.
+    mutating func verifyCopy() throws(StorageError) {
         var compared: UInt64 = 0
         for partition in 0..<partitions {
-            let found = try digest(of: new, partition) { count in
+            let found = try digest(of: target, partition) { count in
                 compared += UInt64(count)
-                report(StorageConversion.Progress(stage: .comparing, records: compared, total: total))
+                report(StorageConversion.Progress(stage: .comparing, records: compared, total: totalRecords))
             }
-            guard try found == wantedDigest(of: partition) else {
+            guard try found == sourceDigest(of: partition) else {
                 throw ConversionCopy.mismatchError("for partition \(partition)")
             }
         }
-        for case .metadata(let scope, let name, let bytes) in written {
-            guard try new.metadata(scope, name) == bytes else {
+        for case .metadata(let scope, let name, let bytes) in writtenMetadata {
+            guard try target.metadata(scope, name) == bytes else {
                 throw ConversionCopy.mismatchError("as metadata '\(name)'")
             }
         }
         summary.records = max(summary.records, compared)
-        try new.apply([.metadata(.node, progressName, nil)])
+        try target.apply([.metadata(.node, progressName, nil)])
     }
 
     private static func mismatchError(_ what: String) -> StorageError {
@@ -144,28 +145,28 @@ struct ConversionCopy {
     }
 
     private func digest(
-        of backend: any StorageBackend, _ partition: Int, _ count: (Int) -> Void
+        of backend: any StorageBackend, _ partition: Int, _ onPage: (Int) -> Void
     ) throws(StorageError) -> PartitionDigest {
         var digest = PartitionDigest()
         var pages = RecordPages(backend, PartitionID(UInt16(partition)), after: nil, limits: limits)
         while let page = try pages.next() {
-            for (key, record) in page { digest.update(key, from: nil, to: record.version, seed: seed) }
-            count(page.count)
+            for (key, record) in page { digest.update(key, from: nil, to: record.version, seed: digestSeed) }
+            onPage(page.count)
         }
         return digest
     }
 
-    private func apply(_ batch: [StorageOperation], reaching place: (Int, Key?)) throws(StorageError) {
+    private func apply(_ batch: [StorageOperation], reaching position: (Int, Key?)) throws(StorageError) {
         var writer = ByteWriter()
-        writer.integer(UInt32(place.0))
-        let note = StorageOperation.metadata(.node, progressName, writer.bytes + (place.1?.bytes ?? []))
-        if new.capabilities.atomicBatches { return try new.apply(batch + [note]) }
-        if !batch.isEmpty { try new.apply(batch) }
-        try new.apply([note])
+        writer.writeInteger(UInt32(position.0))
+        let progressWrite = StorageOperation.metadata(.node, progressName, writer.bytes + (position.1?.bytes ?? []))
+        if target.capabilities.atomicBatches { return try target.apply(batch + [progressWrite]) }
+        if !batch.isEmpty { try target.apply(batch) }
+        try target.apply([progressWrite])
     }
 
     private func savedProgress() throws(StorageError) -> (partition: Int, after: Key?) {
-        guard let bytes = try new.metadata(.node, progressName) else { return (0, nil) }
+        guard let bytes = try target.metadata(.node, progressName) else { return (0, nil) }
         guard bytes.count >= 4 else {
             throw StorageError(.damaged, "the conversion's progress record is unreadable")
         }
@@ -197,18 +198,18 @@ struct RecordPages {
         for entry in page.entries {
             guard bytes < limits.bytes else { break }
             guard entry.record != nil, let record = try backend.read(request.partition, entry.key) else {
-                throw RecordPages.corruption(request.partition)
+                throw RecordPages.corruptionError(request.partition)
             }
             bytes += entry.key.bytes.count + (record.value?.count ?? 0)
             records.append((entry.key, record))
         }
         isFinished = page.isLast && records.count == page.entries.count
         request.after = records.last?.key ?? request.after
-        if records.isEmpty, !isFinished { throw RecordPages.corruption(request.partition) }
+        if records.isEmpty, !isFinished { throw RecordPages.corruptionError(request.partition) }
         return records.isEmpty ? nil : records
     }
 
-    private static func corruption(_ partition: PartitionID) -> StorageError {
+    private static func corruptionError(_ partition: PartitionID) -> StorageError {
         StorageError(
             .damaged,
             """

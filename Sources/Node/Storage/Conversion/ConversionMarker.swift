@@ -8,16 +8,16 @@ struct ConversionMarker: Equatable {
     var identity: UInt64
     /// The journal position up to which the source's data is copied. If a node runs on the source afterwards, the
     /// source's position becomes higher.
-    var position: UInt64
+    var journalPosition: UInt64
     var sourceType: String
     var targetType: String
     var partitions: Int
 
-    var text: String { "\(identity) \(position) \(sourceType) \(targetType) \(partitions)" }
+    var text: String { "\(identity) \(journalPosition) \(sourceType) \(targetType) \(partitions)" }
 
-    init(identity: UInt64, position: UInt64, sourceType: String, targetType: String, partitions: Int) {
+    init(identity: UInt64, journalPosition: UInt64, sourceType: String, targetType: String, partitions: Int) {
         self.identity = identity
-        self.position = position
+        self.journalPosition = journalPosition
         self.sourceType = sourceType
         self.targetType = targetType
         self.partitions = partitions
@@ -25,11 +25,12 @@ struct ConversionMarker: Equatable {
 
     init?(_ text: String) {
         let fields = text.split(separator: " ", omittingEmptySubsequences: false)
-        guard fields.count == 5, let identity = UInt64(fields[0]), let position = UInt64(fields[1]),
+        guard fields.count == 5, let identity = UInt64(fields[0]), let journalPosition = UInt64(fields[1]),
             let partitions = Int(fields[4])
         else { return nil }
         self.init(
-            identity: identity, position: position, sourceType: String(fields[2]), targetType: String(fields[3]),
+            identity: identity, journalPosition: journalPosition, sourceType: String(fields[2]),
+            targetType: String(fields[3]),
             partitions: partitions)
     }
 }

@@ -20,7 +20,7 @@ struct CopyDigests {
     /// Updates the digests for a batch. Must be called before `copy` applies the batch.
     /// - Parameter isCounted: returns whether a key has been read back, and is therefore part of the digests. Other
     ///   keys are added when they are read back.
-    mutating func follow(
+    mutating func update(
         _ batch: [StorageOperation], in copy: any StorageBackend, isCounted: (Key, PartitionID) -> Bool
     ) throws(StorageError) {
         var written: [PartitionID: [Key: Version?]] = [:]
@@ -50,7 +50,7 @@ struct CopyDigests {
     /// Checks the digests against those stored in `source`. Must be called between two flushes, when the stored digests
     /// match the records.
     /// - Throws: `.damaged` if a partition differs.
-    func require(storedIn source: any StorageBackend) throws(StorageError) {
+    func requireMatch(withDigestsIn source: any StorageBackend) throws(StorageError) {
         for (number, found) in digests.enumerated() {
             let partition = PartitionID(UInt16(number))
             // Skip a partition that should be empty, because it has no records to lose.

@@ -10,7 +10,8 @@ import KVProtocols
 /// in `.kv/staging`.
 extension DataDirectory {
     static let stagingName = "staging"
-    private static let finalName = ".kv-final"
+    /// The name of an empty file in the staging directory, whose presence means that the data stays there.
+    private static let skipSecondCopyFileName = ".kv-final"
 
     /// A store that no longer holds the data, or never did.
     package struct Leftover {
@@ -31,11 +32,13 @@ extension DataDirectory {
     /// Whether the data is in the staging directory, and has yet to be copied back.
     package var awaitsSecondCopy: Bool {
         // If the directory cannot be listed, the result is `true`, and the second copy then reports the error.
-        currentMarker.isStaged && (try? disk.names(in: stagingPath))?.contains(Self.finalName) != true
+        currentMarker.isStaged && (try? disk.entryNames(in: stagingPath))?.contains(Self.skipSecondCopyFileName) != true
     }
 
     /// Records that the data stays in the staging directory. Durable on return.
-    func skipSecondCopy() throws(StorageError) { try Self.writeText("", stagingPath, Self.finalName, disk) }
+    func skipSecondCopy() throws(StorageError) {
+        try Self.writeText("", stagingPath, Self.skipSecondCopyFileName, disk)
+    }
 
     /// The directory in which to open the backend.
     package var backendPath: String { currentMarker.isStaged ? stagingPath : path }
@@ -43,7 +46,7 @@ extension DataDirectory {
     /// Returns the `backendPath` of a data directory that is not open and may not exist.
     package static func backendPath(of path: String) throws(StorageError) -> String {
         let (path, disk) = (canonicalPath(of: path), SystemDisk())
-        guard try storedBackendType(of: path, disk) != nil, try marker("\(path)/.kv/\(markerName)", disk).isStaged
+        guard try storedBackendType(of: path, disk) != nil, try readMarker("\(path)/.kv/\(markerName)", disk).isStaged
         else {
             return path
         }
@@ -60,7 +63,7 @@ extension DataDirectory {
         try removeTree(secondCopyPath)
         guard currentMarker.isStaged else { return try removeTree(stagingPath) }
         func isBackendMarker(_ name: String) -> Bool { name.hasPrefix(".backend") }
-        if try disk.names(in: path).contains(where: { Self.isContent($0) && !isBackendMarker($0) }),
+        if try disk.entryNames(in: path).contains(where: { Self.mayBelongToBackend($0) && !isBackendMarker($0) }),
             let leftover = try find(path)
         {
             try remove(leftover)
@@ -68,7 +71,7 @@ extension DataDirectory {
         }
         // The backend's marker files (`.backend*`) are removed last, because they stop another backend from adopting
         // the remaining files.
-        for name in try disk.names(in: path).filter(isBackendMarker) { try removeTree("\(path)/\(name)") }
+        for name in try disk.entryNames(in: path).filter(isBackendMarker) { try removeTree("\(path)/\(name)") }
         try disk.syncDirectory(path)
     }
 
@@ -97,9 +100,9 @@ extension DataDirectory {
     }
 
     /// Creates the directory in which the next copy is written. Call `removeLeftovers` first.
-    func makeCopyPath() throws(StorageError) -> String {
+    func createCopyDirectory() throws(StorageError) -> String {
         let copy = currentMarker.isStaged ? secondCopyPath : stagingPath
-        try Self.makeDurable(copy, disk)
+        try Self.createDirectoryDurably(copy, disk)
         return copy
     }
 
@@ -110,7 +113,7 @@ extension DataDirectory {
         forCopyIn copyPath: String, of files: BackendFiles, replacing current: BackendFiles
     ) throws(StorageError) {
         try ForeignEntries(in: path, besides: currentMarker.isStaged ? .named([]) : current, disk)
-            .requireNoNameConflicts(for: files, created: disk.names(in: copyPath))
+            .requireNoNameConflicts(for: files, created: disk.entryNames(in: copyPath))
     }
 
     /// Moves a complete and closed copy to the location that does not hold the live data. A first copy is already
@@ -120,7 +123,7 @@ extension DataDirectory {
     func moveCopyToUnusedLocation(_ files: BackendFiles) throws(StorageError) -> String {
         guard currentMarker.isStaged else { return stagingPath }
         try requireNoNameConflicts(forCopyIn: secondCopyPath, of: files, replacing: files)
-        let names = try disk.names(in: secondCopyPath)
+        let names = try disk.entryNames(in: secondCopyPath)
         // The backend's marker files (`.backend*`) are moved first, because they identify the other files as leftovers
         // after a crash.
         for group in [names.filter { $0.hasPrefix(".backend") }, names.filter { !$0.hasPrefix(".backend") }] {

@@ -10,14 +10,14 @@ extension StorageConversion.Place {
     ///   if a record fails verification, the backend's errors as `StorageError`, and the errors of `body`.
     public func records(_ partitions: Int, _ body: ([(key: Key, record: Record)]) throws -> Void) throws {
         let disk = SystemDisk()
-        try drainJournal(partitions, disk)
+        try flushJournalToBackend(partitions, disk)
         let directory = try DataDirectory(path: path, backendType: type, disk: disk, newIdentity: nil)
         defer { directory.release() }
         let backend = try open(partitions)
         let result = Result {
             for partition in 0..<partitions {
                 let id = PartitionID(UInt16(partition))
-                var missing = try DirectoryRecords.missing(of: id, in: backend)[...]
+                var missing = try DirectoryRecords.missingWrites(of: id, in: backend)[...]
                 var pages = RecordPages(backend, id, after: nil, limits: FlushJob.Limits())
                 while let page = try pages.next() { try body(DirectoryRecords.merge(page, &missing)) }
                 if !missing.isEmpty { try body(missing.map { ($0.key, $0.record) }) }
@@ -28,27 +28,31 @@ extension StorageConversion.Place {
     }
 }
 
+/// Completes a backend's records with the writes of chosen transactions that are only in the transaction record.
 private enum DirectoryRecords {
     /// Returns the writes of chosen transactions that this member has not stored yet, in key order.
     ///
     /// The leader sends a transaction's writes only once the transaction is chosen, and every earlier transaction in
     /// the transaction record is then chosen too. All transactions up to the last one with a stored write have
     /// therefore taken effect. A newer stored version of a written key, from the same leader, proves this as well.
-    static func missing(of partition: PartitionID, in backend: any StorageBackend) throws(StorageError) -> [KeyRecord] {
-        guard let register = try BackendRegister.register(backend, partition)?.register else { return [] }
-        var held: [Key: Version] = [:]
+    static func missingWrites(of partition: PartitionID, in backend: any StorageBackend) throws(StorageError)
+        -> [KeyRecord]
+    {
+        guard let register = try BackendRegister.readRegister(backend, partition)?.register else { return [] }
+        var storedVersions: [Key: Version] = [:]
         for write in register.entries.flatMap(\.writes) {
-            held[write.key] = try backend.version(partition, write.key) ?? .zero
+            storedVersions[write.key] = try backend.version(partition, write.key) ?? .zero
         }
-        let last = register.entries.lastIndex { entry in
+        let lastChosenIndex = register.entries.lastIndex { entry in
             entry.writes.contains { write in
-                let version = held[write.key] ?? .zero
+                let version = storedVersions[write.key] ?? .zero
                 return version.ballot == write.record.version.ballot && version >= write.record.version
             }
         }
-        guard let last else { return [] }
+        guard let lastChosenIndex else { return [] }
         var newest: [Key: KeyRecord] = [:]
-        for write in register.entries[...last].flatMap(\.writes) where write.record.version > held[write.key] ?? .zero {
+        for write in register.entries[...lastChosenIndex].flatMap(\.writes)
+        where write.record.version > storedVersions[write.key] ?? .zero {
             newest[write.key] = write
         }
         return newest.values.sorted { $0.key < $1.key }

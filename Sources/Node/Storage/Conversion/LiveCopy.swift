@@ -10,17 +10,20 @@ final class LiveCopy {
     /// The size limits of one step. The node cannot flush during a step.
     static let stepLimits = FlushJob.Limits(operations: 4_000, bytes: 4 << 20)
 
+    /// The stages, in order. In `closed`, the target is being reopened. In `catchingUp`, it receives the changes that
+    /// it missed while it was closed.
     enum Stage { case copying, copied, closed, catchingUp, verifying, verified }
 
     private let source: any StorageBackend
     private let partitions: Int
     private let limits: FlushJob.Limits
     private(set) var stage = Stage.copying
+    /// The index of the partition that is being copied or verified.
     private var partition = 0
     /// The last key of `partition` that the current stage has handled.
     private var lastKey: Key?
-    private var missed = MissedChanges()
-    private var outdated: [(partition: PartitionID, key: Key)] = []
+    private var missedChanges = MissedChanges()
+    private var keysToRecopy: [(partition: PartitionID, key: Key)] = []
     /// The digests of the verified records; `nil` for a source without digests, such as the controller's.
     private var digests: CopyDigests?
     /// The backend that receives the copy. Must not be used in the stage `closed`.
@@ -37,26 +40,26 @@ final class LiveCopy {
 
     /// Whether the source's batches must wait until the target is open again, because the list of missed changes is
     /// full.
-    var mustPauseBatches: Bool { missed.isFull }
+    var mustPauseBatches: Bool { missedChanges.isFull }
 
     /// Applies `batch` to the target. Must be called after the source has applied it. Metadata is skipped, because
     /// `finish` copies it.
     func repeatInTarget(_ batch: [StorageOperation]) throws(StorageError) {
-        guard stage != .closed else { return missed.add(batch) }
+        guard stage != .closed else { return missedChanges.add(batch) }
         let copied = batch.filter { operation in
             switch operation {
             case .put(let partition, let key, _), .purge(let partition, let key):
-                stage != .copying || hasPassed(key, of: partition)
+                stage != .copying || hasHandled(key, of: partition)
             case .wipe: true
             case .metadata: false
             }
         }
         guard !copied.isEmpty else { return }
-        try digests?.follow(copied, in: target, isCounted: hasPassed)
+        try digests?.update(copied, in: target, isCounted: hasHandled)
         try target.apply(copied)
     }
 
-    private func hasPassed(_ key: Key, of id: PartitionID) -> Bool {
+    private func hasHandled(_ key: Key, of id: PartitionID) -> Bool {
         Int(id.rawValue) < partition || Int(id.rawValue) == partition && lastKey.map { key <= $0 } == true
     }
 
@@ -65,7 +68,7 @@ final class LiveCopy {
         switch stage {
         case .copying:
             var batch: [StorageOperation] = []
-            try walk { id, page throws(StorageError) in
+            try forEachPageOfStep { id, page throws(StorageError) in
                 batch += page.map { .put(id, $0.key, $0.record) }
                 return page.count
             }
@@ -73,9 +76,9 @@ final class LiveCopy {
             if partition == partitions { stage = .copied }
         case .catchingUp:
             try catchUp()
-            if outdated.isEmpty { try beginVerification() }
+            if keysToRecopy.isEmpty { try beginVerification() }
         case .verifying:
-            try walk(verify)
+            try forEachPageOfStep(verify)
             if partition == partitions { stage = .verified }
         case .copied, .closed, .verified: break
         }
@@ -89,14 +92,14 @@ final class LiveCopy {
     }
 
     func attach(_ reopened: any StorageBackend) throws(StorageError) {
-        let (wipes, keys) = missed.work
+        let (wipes, keys) = missedChanges.changesToRepeat
         if !wipes.isEmpty { try reopened.apply(wipes) }
-        (target, stage, outdated, missed) = (reopened, .catchingUp, keys, MissedChanges())
+        (target, stage, keysToRecopy, missedChanges) = (reopened, .catchingUp, keys, MissedChanges())
     }
 
     private func catchUp() throws(StorageError) {
         var (batch, bytes) = ([StorageOperation](), 0)
-        while batch.count < limits.operations, bytes < limits.bytes, let (id, key) = outdated.popLast() {
+        while batch.count < limits.operations, bytes < limits.bytes, let (id, key) = keysToRecopy.popLast() {
             let record = try source.read(id, key)
             batch.append(record.map { .put(id, key, $0) } ?? .purge(id, key))
             bytes += key.bytes.count + (record?.value?.count ?? 0)
@@ -105,7 +108,9 @@ final class LiveCopy {
     }
 
     private func beginVerification() throws(StorageError) {
-        digests = try StorageOpening.checkpoint(of: source).map { CopyDigests(seed: $0.seed, partitions: partitions) }
+        digests = try StorageRecovery.checkpoint(of: source).map {
+            CopyDigests(seed: $0.digestSeed, partitions: partitions)
+        }
         (stage, partition, lastKey) = (.verifying, 0, nil)
     }
 
@@ -113,7 +118,7 @@ final class LiveCopy {
 
     /// Passes pages of the source to `handle`, which returns the number of records that it has processed. An empty page
     /// ends a partition.
-    private func walk(_ handle: (PartitionID, Page) throws(StorageError) -> Int) throws(StorageError) {
+    private func forEachPageOfStep(_ handle: (PartitionID, Page) throws(StorageError) -> Int) throws(StorageError) {
         var (records, bytes) = (0, 0)
         while partition < partitions, records < limits.operations, bytes < limits.bytes {
             let id = PartitionID(UInt16(partition))
@@ -139,10 +144,10 @@ final class LiveCopy {
         do throws(StorageError) {
             found = try nextPage(of: target, id)
         } catch  where error.code == .damaged {
-            throw Self.mismatch("partition \(id)")
+            throw Self.mismatchError("partition \(id)")
         }
         guard expected.isEmpty == found.isEmpty, zip(expected, found).allSatisfy({ $0 == $1 }) else {
-            throw Self.mismatch("partition \(id)")
+            throw Self.mismatchError("partition \(id)")
         }
         let count = min(expected.count, found.count)
         for (key, record) in found.prefix(count) { digests?.add(key, record.version, to: id) }
@@ -155,11 +160,11 @@ final class LiveCopy {
     ///   owns.
     /// - Returns: `false` if the verification starts over, because the first flush has changed the digests' seed.
     func finish(nodeNames: [String]) throws(StorageError) -> Bool {
-        guard try StorageOpening.checkpoint(of: source)?.seed == digests?.seed else {
+        guard try StorageRecovery.checkpoint(of: source)?.digestSeed == digests?.seed else {
             try beginVerification()
             return false
         }
-        try digests?.require(storedIn: source)
+        try digests?.requireMatch(withDigestsIn: source)
         try copyMetadata(nodeNames: nodeNames)
         return true
     }
@@ -171,17 +176,20 @@ final class LiveCopy {
             let id = PartitionID(UInt16(index))
             let values =
                 try ConversionCopy.stateAndRegister(of: id, in: source)
-                + stored(.partition(id), [StorageCheckpoint.digestName])
+                + readSourceMetadata(.partition(id), [StorageCheckpoint.digestName])
             batch += values
             bytes += values.reduce(0) { $0 + $1.metadataBytes }
             guard bytes >= limits.bytes || batch.count >= limits.operations else { continue }
-            try store(batch)
+            try writeAndVerifyMetadata(batch)
             (batch, bytes) = ([], 0)
         }
-        try store(batch + stored(.node, nodeNames + [StorageManifest.name, StorageCheckpoint.name]))
+        try writeAndVerifyMetadata(
+            batch + readSourceMetadata(.node, nodeNames + [StorageManifest.name, StorageCheckpoint.name]))
     }
 
-    private func stored(_ scope: MetadataScope, _ names: [String]) throws(StorageError) -> [StorageOperation] {
+    private func readSourceMetadata(_ scope: MetadataScope, _ names: [String]) throws(StorageError)
+        -> [StorageOperation]
+    {
         var values: [StorageOperation] = []
         for name in names {
             if let bytes = try source.metadata(scope, name) { values.append(.metadata(scope, name, bytes)) }
@@ -189,15 +197,15 @@ final class LiveCopy {
         return values
     }
 
-    private func store(_ batch: [StorageOperation]) throws(StorageError) {
+    private func writeAndVerifyMetadata(_ batch: [StorageOperation]) throws(StorageError) {
         guard !batch.isEmpty else { return }
         try target.apply(batch)
         for case .metadata(let scope, let name, let bytes) in batch {
-            guard try target.metadata(scope, name) == bytes else { throw Self.mismatch("the metadata '\(name)'") }
+            guard try target.metadata(scope, name) == bytes else { throw Self.mismatchError("the metadata '\(name)'") }
         }
     }
 
-    private static func mismatch(_ what: String) -> StorageError {
+    private static func mismatchError(_ what: String) -> StorageError {
         StorageError(
             .io,
             "the copy of \(what) differs from the original; check the disk, and the backend with `kv backend verify`")

@@ -8,20 +8,23 @@ struct MissedChanges {
         let key: Key
     }
 
-    /// The limit for `bytes`, the estimated memory use. At the limit, the source's batches must wait for the copy.
+    /// The limit for `estimatedBytes`, the estimated memory use. At the limit, the source's batches must wait for the
+    /// copy.
     private static let limitBytes = 64 << 20
 
     private var wipes: Set<PartitionID> = []
     private var changes: Set<Change> = []
-    private var bytes = 0
+    private var estimatedBytes = 0
 
-    var isFull: Bool { bytes >= Self.limitBytes }
+    var isFull: Bool { estimatedBytes >= Self.limitBytes }
 
     mutating func add(_ batch: [StorageOperation]) {
         for operation in batch {
             switch operation {
             case .put(let partition, let key, _), .purge(let partition, let key):
-                if changes.insert(Change(partition: partition, key: key)).inserted { bytes += key.bytes.count + 96 }
+                if changes.insert(Change(partition: partition, key: key)).inserted {
+                    estimatedBytes += key.bytes.count + 96
+                }
             case .wipe(let partition): wipes.insert(partition)
             case .metadata: break
             }
@@ -30,7 +33,7 @@ struct MissedChanges {
 
     /// The changes to repeat in the target: the wipes, which must be applied before any later batch, and the keys to
     /// copy again, in descending order.
-    var work: (wipes: [StorageOperation], keys: [(partition: PartitionID, key: Key)]) {
+    var changesToRepeat: (wipes: [StorageOperation], keys: [(partition: PartitionID, key: Key)]) {
         let keys = changes.map { (partition: $0.partition, key: $0.key) }
         return (
             wipes.sorted { $0.rawValue < $1.rawValue }.map(StorageOperation.wipe),

@@ -49,7 +49,7 @@ public struct StorageConversion {
         public var inconsistentPartitions = 0
     }
 
-    private static let progressName = "storage_conversion"
+    private static let progressMetadataName = "storage_conversion"
     private let source: Place
     private let target: Place
     private let partitions: Int
@@ -88,8 +88,8 @@ public struct StorageConversion {
     public func run(
         nodeNames: (any StorageBackend) throws(StorageError) -> [String], report: @escaping (Progress) -> Void
     ) throws(StorageError) -> Summary {
-        if try isHandedOver() { return Summary(records: 0, bytes: 0, wasResumed: true) }
-        try source.drainJournal(partitions, disk)
+        if try finishIfSourceIsConverted() { return Summary(records: 0, bytes: 0, wasResumed: true) }
+        try source.flushJournalToBackend(partitions, disk)
         let directory = try DataDirectory(path: source.path, backendType: source.type, disk: disk, newIdentity: nil)
         defer { directory.release() }
         let old = try source.open(partitions)
@@ -98,7 +98,7 @@ public struct StorageConversion {
         let (summary, lock) = try result.get()
         defer { lock.release() }
         try copyOtherFiles()
-        try handOver(directory.identity)
+        try switchToTarget(directory.identity)
         return summary
     }
 
@@ -108,23 +108,23 @@ public struct StorageConversion {
         _ old: any StorageBackend, _ directory: DataDirectory,
         _ nodeNames: (any StorageBackend) throws(StorageError) -> [String], _ report: @escaping (Progress) -> Void
     ) throws(StorageError) -> (Summary, any StorageLock) {
-        guard let checkpoint = try StorageOpening.checkpoint(of: old) else {
+        guard let checkpoint = try StorageRecovery.checkpoint(of: old) else {
             throw StorageError(.foreign, "there is nothing to convert: no node has used this directory")
         }
-        let note = ConversionMarker(
-            identity: directory.identity, position: checkpoint.position, sourceType: source.type,
+        let marker = ConversionMarker(
+            identity: directory.identity, journalPosition: checkpoint.position, sourceType: source.type,
             targetType: target.type,
             partitions: partitions)
-        let (lock, isResumed) = try DataDirectory.beginConversion(into: target.path, note: note, disk)
+        let (lock, isResumed) = try DataDirectory.beginConversion(into: target.path, marker: marker, disk)
         do throws(StorageError) {
             let new = try openTarget(for: directory.identity, isResumed: isResumed)
             let result = Result { () throws(StorageError) -> Summary in
                 var copy = try ConversionCopy(
-                    from: old, to: new, partitions: partitions, seed: checkpoint.seed, limits: limits,
-                    progressName: StorageConversion.progressName, report: report)
-                try copy.records()
-                try copy.metadata(try nodeNames(old), checkpoint: checkpoint)
-                try copy.compare()
+                    from: old, to: new, partitions: partitions, digestSeed: checkpoint.digestSeed, limits: limits,
+                    progressName: StorageConversion.progressMetadataName, report: report)
+                try copy.copyRecords()
+                try copy.copyMetadata(try nodeNames(old), checkpoint: checkpoint)
+                try copy.verifyCopy()
                 return copy.summary
             }
             try new.close()
@@ -138,7 +138,7 @@ public struct StorageConversion {
     }
 
     private func openTarget(for identity: UInt64, isResumed: Bool) throws(StorageError) -> any StorageBackend {
-        let earlierNames: [String] = try disk.names(in: target.path)
+        let namesBeforeOpen: [String] = try disk.entryNames(in: target.path)
         let new: any StorageBackend
         do throws(StorageError) {
             new = try target.open(partitions)
@@ -169,7 +169,7 @@ public struct StorageConversion {
             guard !isResumed, !wasEmpty || error.code == .foreign else { throw error }
             // Remove the conversion's files, so that the next attempt is not treated as resumed. A resumed conversion
             // would adopt the data that the store already holds.
-            for name in try disk.names(in: target.path) where !earlierNames.contains(name) {
+            for name in try disk.entryNames(in: target.path) where !namesBeforeOpen.contains(name) {
                 try removeTree("\(target.path)/\(name)")
             }
             try DataDirectory.abandonConversion(into: target.path, disk)
@@ -181,51 +181,54 @@ public struct StorageConversion {
     /// Completes a conversion that was interrupted after the old directory was marked as converted, when nothing is
     /// left to copy. The `ConversionMarker` in the new directory must match the arguments of this call.
     /// - Returns: `false` if the old directory is not marked as converted.
-    private func isHandedOver() throws(StorageError) -> Bool {
-        guard let successor = try DataDirectory.successor(of: source.path, disk) else { return false }
-        let converted = StorageError(
+    private func finishIfSourceIsConverted() throws(StorageError) -> Bool {
+        guard let successor = try DataDirectory.conversionTarget(of: source.path, disk) else { return false }
+        let alreadyConvertedError = StorageError(
             .foreign, "this data directory was already converted to \(successor)", path: source.path)
         // Older releases recorded the path as it was given, including symbolic links.
         guard [successor, DataDirectory.canonicalPath(of: successor)].contains(target.path),
             try DataDirectory.conversionMarker(in: target.path, disk) != nil
         else {
-            throw converted
+            throw alreadyConvertedError
         }
         let lock = try disk.lock("\(target.path)/.kv/lock")
         defer { lock.release() }
-        guard let note = try DataDirectory.conversionMarker(in: target.path, disk) else { throw converted }
-        let identity = try DataDirectory.marker("\(source.path)/.kv/\(DataDirectory.markerName)", disk).identity
-        let mine = ConversionMarker(
-            identity: identity, position: note.position, sourceType: source.type, targetType: target.type,
+        guard let marker = try DataDirectory.conversionMarker(in: target.path, disk) else {
+            throw alreadyConvertedError
+        }
+        let identity = try DataDirectory.readMarker("\(source.path)/.kv/\(DataDirectory.markerName)", disk).identity
+        let expectedMarker = ConversionMarker(
+            identity: identity, journalPosition: marker.journalPosition, sourceType: source.type,
+            targetType: target.type,
             partitions: partitions)
-        guard note == mine else {
+        guard marker == expectedMarker else {
             throw StorageError(
                 .foreign,
                 """
-                a conversion from the backend '\(note.sourceType)' to '\(note.targetType)' was interrupted; \
-                finish it with --to \(note.targetType):\(target.path)
+                a conversion from the backend '\(marker.sourceType)' to '\(marker.targetType)' was interrupted; \
+                finish it with --to \(marker.targetType):\(target.path)
                 """, path: target.path)
         }
         try copyOtherFiles()
-        try handOver(identity)
+        try switchToTarget(identity)
         return true
     }
 
-    private func handOver(_ identity: UInt64) throws(StorageError) {
+    private func switchToTarget(_ identity: UInt64) throws(StorageError) {
         try DataDirectory.finishConversion(
             from: source.path, to: target.path, type: target.type, identity: identity,
-            level: DataDirectory.marker("\(source.path)/.kv/\(DataDirectory.markerName)", disk).level, disk)
+            level: DataDirectory.readMarker("\(source.path)/.kv/\(DataDirectory.markerName)", disk).level, disk)
     }
 }
 
 extension StorageConversion.Place {
     /// Flushes the whole journal to the backend, and stops cleanly as a node would.
-    func drainJournal(_ partitions: Int, _ disk: any StorageDisk) throws(StorageError) {
+    func flushJournalToBackend(_ partitions: Int, _ disk: any StorageDisk) throws(StorageError) {
         // A directory whose content is partly moved aside (see `DataDirectory.setAside`) may already lack its marker.
         // Such a directory passes this check, so that opening it below fails with a message that explains the remedy.
-        let isHalfSetAside = try DataDirectory.isBeingSetAside(path, disk)
+        let isPartlySetAside = try DataDirectory.isBeingSetAside(path, disk)
         let storedBackendType = try DataDirectory.storedBackendType(of: path, disk)
-        guard isHalfSetAside || storedBackendType == type else {
+        guard isPartlySetAside || storedBackendType == type else {
             throw StorageError(
                 .foreign, "the directory contains no node data for the backend '\(type)'",
                 path: path)
@@ -239,7 +242,7 @@ extension StorageConversion.Place {
                     .unsupported, "there is nothing to read: the backend '\(type)' does not store data on disk",
                     path: path)
             }
-            let seed = try StorageOpening.checkpoint(of: backend)?.seed ?? 0
+            let seed = try StorageRecovery.checkpoint(of: backend)?.digestSeed ?? 0
             // No entries will be appended, so a small journal segment with space for the header is enough.
             storage = try NodeStorage(
                 directory: directory, backend: backend, partitions: partitions,

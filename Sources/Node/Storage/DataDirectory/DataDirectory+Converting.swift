@@ -6,29 +6,29 @@ import KVProtocols
 /// lacks its marker file `.kv/backend` and cannot be opened. Afterwards, the source's `.kv` contains the file
 /// `converted`, because both directories have the same identity and only one may be used.
 extension DataDirectory {
-    static let convertingName = "converting"
-    static let convertedName = "converted"
+    static let convertingFileName = "converting"
+    static let convertedFileName = "converted"
 
     static func rejectConverted(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
-        guard let successor = try successor(of: path, disk) else { return }
+        guard let targetPath = try conversionTarget(of: path, disk) else { return }
         throw StorageError(
             .foreign,
-            "this data directory was converted to \(successor); use that directory and delete this one",
+            "this data directory was converted to \(targetPath); use that directory and delete this one",
             path: path)
     }
 
     /// Returns the path of the directory to which the data was converted; `nil` if the data has not been converted, or
     /// `path` does not exist.
-    static func successor(of path: String, _ disk: any StorageDisk) throws(StorageError) -> String? {
-        guard try kvFileNames(in: path, disk).contains(convertedName) else { return nil }
-        return try readText("\(path)/.kv/\(convertedName)", disk)
+    static func conversionTarget(of path: String, _ disk: any StorageDisk) throws(StorageError) -> String? {
+        guard try kvFileNames(in: path, disk).contains(convertedFileName) else { return nil }
+        return try readText("\(path)/.kv/\(convertedFileName)", disk)
     }
 
     /// The names of the files in a directory's `.kv`; empty if the directory or its `.kv` does not exist.
     private static func kvFileNames(in path: String, _ disk: any StorageDisk) throws(StorageError) -> [String] {
         do {
-            guard try disk.names(in: path).contains(".kv") else { return [] }
-            return try disk.names(in: "\(path)/.kv")
+            guard try disk.entryNames(in: path).contains(".kv") else { return [] }
+            return try disk.entryNames(in: "\(path)/.kv")
         } catch  where ["ENOENT", "ENOTDIR"].contains(error.cause) {
             return []
         }
@@ -37,8 +37,8 @@ extension DataDirectory {
     /// Rejects a directory that is the target of an unfinished conversion, because a node that started here would
     /// obstruct the conversion.
     static func rejectConverting(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
-        let kvFileNames = try disk.names(in: "\(path)/.kv")
-        guard kvFileNames.contains(convertingName), !kvFileNames.contains(markerName) else { return }
+        let kvFileNames = try disk.entryNames(in: "\(path)/.kv")
+        guard kvFileNames.contains(convertingFileName), !kvFileNames.contains(markerName) else { return }
         throw StorageError(
             .foreign,
             """
@@ -49,40 +49,40 @@ extension DataDirectory {
     }
 
     /// Creates the target directory of a conversion, or reuses it if the same conversion was interrupted there.
-    /// - Parameter note: identifies the source data and its state. An interrupted conversion with a different marker is
-    ///   rejected.
+    /// - Parameter marker: identifies the source data and its state. An interrupted conversion with a different marker
+    ///   is rejected.
     /// - Returns: the directory's lock, and whether an interrupted conversion was resumed.
     static func beginConversion(
-        into path: String, note: ConversionMarker, _ disk: any StorageDisk
+        into path: String, marker: ConversionMarker, _ disk: any StorageDisk
     ) throws(StorageError) -> (lock: any StorageLock, isResumed: Bool) {
-        try makeDurable(path, disk)
+        try createDirectoryDurably(path, disk)
         try checkPermissions(path, disk)
         let kvDirectory = "\(path)/.kv"
-        let names = try disk.names(in: path)
-        if let first = names.filter(isContent).sorted().first, !names.contains(".kv") {
+        let names = try disk.entryNames(in: path)
+        if let first = names.filter(mayBelongToBackend).sorted().first, !names.contains(".kv") {
             throw StorageError(
                 .foreign, "the target directory already contains '\(first)'; choose an empty directory", path: path)
         }
-        try makeDurable(kvDirectory, disk)
+        try createDirectoryDurably(kvDirectory, disk)
         let lock = try disk.lock("\(kvDirectory)/lock")
         let isResumed: Bool
         do throws(StorageError) {
-            let kvFileNames = try disk.names(in: kvDirectory)
-            isResumed = kvFileNames.contains(convertingName)
+            let kvFileNames = try disk.entryNames(in: kvDirectory)
+            isResumed = kvFileNames.contains(convertingFileName)
             guard !kvFileNames.contains(setAsideMarkerName) else {
                 throw StorageError(
                     .foreign,
                     "the target directory's previous data is still being moved aside; choose another directory",
                     path: path)
             }
-            try makeDurable("\(kvDirectory)/journal", disk)
+            try createDirectoryDurably("\(kvDirectory)/journal", disk)
             guard !kvFileNames.contains(markerName) else {
                 throw StorageError(
                     .foreign, "the target directory already contains a node's data; choose an empty directory",
                     path: path)
             }
             if isResumed {
-                guard try readText("\(kvDirectory)/\(convertingName)", disk) == note.text else {
+                guard try readText("\(kvDirectory)/\(convertingFileName)", disk) == marker.text else {
                     throw StorageError(
                         .foreign,
                         """
@@ -91,11 +91,11 @@ extension DataDirectory {
                         """, path: path)
                 }
             } else {
-                guard !names.contains(where: isContent) else {
+                guard !names.contains(where: mayBelongToBackend) else {
                     throw StorageError(
                         .foreign, "the target directory is not empty; choose another directory", path: path)
                 }
-                try writeText(note.text, kvDirectory, convertingName, disk)
+                try writeText(marker.text, kvDirectory, convertingFileName, disk)
             }
         } catch {
             lock.release()
@@ -107,28 +107,28 @@ extension DataDirectory {
     /// Abandons a conversion that has written nothing yet. If a backend has already created files in the directory,
     /// this does nothing, and only the same conversion can continue there. The caller must hold the directory's lock.
     static func abandonConversion(into path: String, _ disk: any StorageDisk) throws(StorageError) {
-        guard try !disk.names(in: path).contains(where: isContent) else { return }
-        try disk.remove("\(path)/.kv/\(convertingName)")
+        guard try !disk.entryNames(in: path).contains(where: mayBelongToBackend) else { return }
+        try disk.remove("\(path)/.kv/\(convertingFileName)")
         try disk.syncDirectory("\(path)/.kv")
     }
 
     /// Reads the directory's `.kv/converting` file. Returns `nil` if the file does not exist.
     static func conversionMarker(in path: String, _ disk: any StorageDisk) throws(StorageError) -> ConversionMarker? {
         let kvDirectory = "\(path)/.kv"
-        guard try kvFileNames(in: path, disk).contains(convertingName) else { return nil }
-        guard let note = ConversionMarker(try readText("\(kvDirectory)/\(convertingName)", disk)) else {
+        guard try kvFileNames(in: path, disk).contains(convertingFileName) else { return nil }
+        guard let marker = ConversionMarker(try readText("\(kvDirectory)/\(convertingFileName)", disk)) else {
             throw StorageError(
-                .damaged, "the conversion's marker file is unreadable", path: "\(kvDirectory)/\(convertingName)")
+                .damaged, "the conversion's marker file is unreadable", path: "\(kvDirectory)/\(convertingFileName)")
         }
-        return note
+        return marker
     }
 
     /// Copies the journal. After a clean stop, the journal holds only the position from which the next entries are
     /// numbered.
     static func copyJournal(from source: String, to target: String, _ disk: any StorageDisk) throws(StorageError) {
         let (from, to) = ("\(source)/.kv/journal", "\(target)/.kv/journal")
-        for name in try disk.names(in: to) { try disk.remove("\(to)/\(name)") }
-        for name in try disk.names(in: from).sorted() where SegmentHeader.number(of: name) != nil {
+        for name in try disk.entryNames(in: to) { try disk.remove("\(to)/\(name)") }
+        for name in try disk.entryNames(in: from).sorted() where SegmentHeader.number(of: name) != nil {
             let file = try disk.open("\(from)/\(name)")
             defer { file.close() }
             let copy = try disk.create("\(to)/\(name)", length: file.length)
@@ -163,17 +163,17 @@ extension DataDirectory {
         from source: String, to target: String, type: String, identity: UInt64, level: Int, _ disk: any StorageDisk
     ) throws(StorageError) {
         // A marker that already exists is synced, because the call that wrote it may not have made it durable.
-        if try successor(of: source, disk) == nil {
-            try writeText(target, "\(source)/.kv", convertedName, disk)
+        if try conversionTarget(of: source, disk) == nil {
+            try writeText(target, "\(source)/.kv", convertedFileName, disk)
         } else {
             try disk.syncDirectory("\(source)/.kv")
         }
-        if try disk.names(in: "\(target)/.kv").contains(markerName) {
+        if try disk.entryNames(in: "\(target)/.kv").contains(markerName) {
             try disk.syncDirectory("\(target)/.kv")
         } else {
             try write(DirectoryMarker(type: type, identity: identity, level: level), into: "\(target)/.kv", disk)
         }
-        try disk.remove("\(target)/.kv/\(convertingName)")
+        try disk.remove("\(target)/.kv/\(convertingFileName)")
         try disk.syncDirectory("\(target)/.kv")
     }
 }

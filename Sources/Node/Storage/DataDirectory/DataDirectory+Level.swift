@@ -55,7 +55,7 @@ extension DataDirectory {
     /// version never decreases.
     /// - Throws: `.io` if there is no marker, `.damaged` or `.foreign` if the marker can't be parsed.
     package static func level(of path: String) throws(StorageError) -> Int {
-        try marker("\(canonicalPath(of: path))/.kv/\(markerName)", SystemDisk()).level
+        try readMarker("\(canonicalPath(of: path))/.kv/\(markerName)", SystemDisk()).level
     }
 }
 
@@ -70,8 +70,8 @@ extension NodeStorage {
     public func raise(to level: Int) throws(StorageError) {
         guard level > self.level else { return }
         try directory.ballast.retryingOnFullDisk { () throws(StorageError) in
-            try directory.replaceMarker { mark in
-                mark.level = level
+            try directory.replaceMarker { marker in
+                marker.level = level
             } write: { bytes, path throws(StorageError) in
                 try FileReplacement.write(bytes, to: path, on: directory.disk)
             }

@@ -9,8 +9,8 @@ extension DataDirectory {
     /// The name of a file in `.kv` that lists the `ForeignEntries` that must not be moved. Their names are separated by
     /// slashes.
     private static let keptListName = "kept"
-    static let oldPrefix = ".kv-old-"
-    private static let maximumOldDirectories = 1_000
+    static let setAsidePrefix = ".kv-old-"
+    private static let maximumSetAsideDirectories = 1_000
 
     /// Returns the type of the backend whose data the directory holds; `nil` for an empty or missing directory.
     /// - Throws: `.damaged` or `.foreign` if the directory's marker file is invalid, `.io`.
@@ -69,8 +69,8 @@ extension DataDirectory {
 
     static func isBeingSetAside(_ path: String, _ disk: any StorageDisk) throws(StorageError) -> Bool {
         do {
-            guard try disk.names(in: path).contains(".kv") else { return false }
-            return try disk.names(in: "\(path)/.kv").contains(setAsideMarkerName)
+            guard try disk.entryNames(in: path).contains(".kv") else { return false }
+            return try disk.entryNames(in: "\(path)/.kv").contains(setAsideMarkerName)
         } catch  where ["ENOENT", "ENOTDIR"].contains(error.cause) {
             return false
         }
@@ -79,7 +79,9 @@ extension DataDirectory {
     static func storedBackendType(of path: String, _ disk: any StorageDisk) throws(StorageError) -> String? {
         let kvDirectory = "\(path)/.kv"
         do {
-            guard try disk.names(in: path).contains(".kv"), try disk.names(in: kvDirectory).contains(markerName) else {
+            guard try disk.entryNames(in: path).contains(".kv"),
+                try disk.entryNames(in: kvDirectory).contains(markerName)
+            else {
                 return nil
             }
         } catch  where error.code == .io {
@@ -87,11 +89,11 @@ extension DataDirectory {
             // created, the later attempt to open it reports the reason.
             return nil
         }
-        return try marker("\(kvDirectory)/\(markerName)", disk).type
+        return try readMarker("\(kvDirectory)/\(markerName)", disk).type
     }
 
     /// Throws if the directory's data is partly moved aside. Callers that need to read the data must check this.
-    static func rejectHalfSetAside(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
+    static func rejectPartlySetAside(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         guard try isBeingSetAside(path, disk) else { return }
         let destination = try setAsideDestination(path, disk)
         throw StorageError(
@@ -111,7 +113,7 @@ extension DataDirectory {
         // The data of a converted directory is in use elsewhere. If the old copy were moved aside, it could be opened
         // again, and one member would have two different histories.
         try rejectConverted(path, disk)
-        if try !disk.names(in: kvDirectory).contains(setAsideMarkerName) {
+        if try !disk.entryNames(in: kvDirectory).contains(setAsideMarkerName) {
             guard let type = try storedBackendType(of: path, disk) else {
                 throw StorageError(.foreign, "the directory contains no node data", path: path)
             }
@@ -119,7 +121,7 @@ extension DataDirectory {
             if try Set(foreign) != keptEntries(in: path, disk) {
                 try writeText(foreign.joined(separator: "/"), kvDirectory, keptListName, disk)
             }
-            try writeText(try unusedOldDirectoryName(path, type: type, disk), kvDirectory, setAsideMarkerName, disk)
+            try writeText(try unusedSetAsideName(path, type: type, disk), kvDirectory, setAsideMarkerName, disk)
         }
         let destination = try setAsideDestination(path, disk)
         try finishSettingAside(path, disk)
@@ -128,7 +130,7 @@ extension DataDirectory {
 
     /// The names of the entries that the latest `setAside` left in place. `.kv` must exist.
     static func keptEntries(in path: String, _ disk: any StorageDisk) throws(StorageError) -> Set<String> {
-        guard try disk.names(in: "\(path)/.kv").contains(keptListName) else { return [] }
+        guard try disk.entryNames(in: "\(path)/.kv").contains(keptListName) else { return [] }
         let text = try readText("\(path)/.kv/\(keptListName)", disk, limit: 64 << 20)
         return Set(text.utf8.split(separator: UInt8(ascii: "/")).map { String(decoding: $0, as: UTF8.self) })
     }
@@ -137,7 +139,7 @@ extension DataDirectory {
     private static func setAsideDestination(_ path: String, _ disk: any StorageDisk) throws(StorageError) -> String {
         let markerPath = "\(path)/.kv/\(setAsideMarkerName)"
         let name = try readText(markerPath, disk)
-        guard name.hasPrefix(oldPrefix), !name.contains("/") else {
+        guard name.hasPrefix(setAsidePrefix), !name.contains("/") else {
             throw StorageError(
                 .damaged, "the marker file for the data being moved aside is unreadable", path: markerPath)
         }
@@ -148,26 +150,26 @@ extension DataDirectory {
     /// directory's lock.
     static func finishSettingAside(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         let kvDirectory = "\(path)/.kv"
-        guard try disk.names(in: kvDirectory).contains(setAsideMarkerName) else { return }
+        guard try disk.entryNames(in: kvDirectory).contains(setAsideMarkerName) else { return }
         let destination = try setAsideDestination(path, disk)
-        if try disk.names(in: kvDirectory).contains(convertingName) {
+        if try disk.entryNames(in: kvDirectory).contains(convertingFileName) {
             // The conversion that created this data is complete, but has not removed its `converting` file. If that
             // file stayed, repeating the conversion would give the data's identity to the next node that starts here.
-            try disk.remove("\(kvDirectory)/\(convertingName)")
+            try disk.remove("\(kvDirectory)/\(convertingFileName)")
         }
         // Make the set-aside marker durable before moving anything. The process that wrote the marker may have been
         // interrupted before syncing it.
         try disk.syncDirectory(kvDirectory)
-        try makeDurable(destination, disk)
-        try makeDurable("\(destination)/.kv", disk)
+        try createDirectoryDurably(destination, disk)
+        try createDirectoryDurably("\(destination)/.kv", disk)
         let kept = try keptEntries(in: path, disk)
-        for entry in try disk.names(in: path).sorted() where isContent(entry) && !kept.contains(entry) {
+        for entry in try disk.entryNames(in: path).sorted() where mayBelongToBackend(entry) && !kept.contains(entry) {
             try disk.rename("\(path)/\(entry)", to: "\(destination)/\(entry)")
         }
         // Move the directory's marker file last, because it identifies the backend that the remaining entries belong
         // to.
         let entries = ["journal", stagingName] + CorruptionMarker.fileNames + [markerName]
-        for entry in entries where try disk.names(in: kvDirectory).contains(entry) {
+        for entry in entries where try disk.entryNames(in: kvDirectory).contains(entry) {
             for directory in [destination, path] { try disk.syncDirectory(directory) }
             try disk.rename("\(kvDirectory)/\(entry)", to: "\(destination)/.kv/\(entry)")
             for directory in ["\(destination)/.kv", kvDirectory] { try disk.syncDirectory(directory) }
@@ -181,7 +183,7 @@ extension DataDirectory {
     public func setAsideDirectories(of known: [String]? = nil) -> [String] {
         if let known { return known.filter(exists) }
         do throws(StorageError) {
-            let names = try disk.names(in: path).filter { $0.hasPrefix(Self.oldPrefix) }
+            let names = try disk.entryNames(in: path).filter { $0.hasPrefix(Self.setAsidePrefix) }
             return names.map { "\(path)/\($0)" }.sorted()
         } catch {
             return []
@@ -193,18 +195,18 @@ extension DataDirectory {
     }
 
     /// Whether an entry of a data directory may belong to the backend.
-    static func isContent(_ name: String) -> Bool {
-        name != ".kv" && name != "lost+found" && !name.hasPrefix(oldPrefix)
+    static func mayBelongToBackend(_ name: String) -> Bool {
+        name != ".kv" && name != "lost+found" && !name.hasPrefix(setAsidePrefix)
     }
 
-    static func unusedOldDirectoryName(
+    static func unusedSetAsideName(
         _ path: String, type: String, _ disk: any StorageDisk
     ) throws(StorageError) -> String {
-        let names = try disk.names(in: path)
+        let names = try disk.entryNames(in: path)
         // A backend type consists of `a-z0-9_`, so it is safe in a file name. Every plugin has the type `plugin`.
-        let first = oldPrefix + type
-        for number in 1...maximumOldDirectories {
-            let name = number == 1 ? first : "\(first)-\(number)"
+        let baseName = setAsidePrefix + type
+        for number in 1...maximumSetAsideDirectories {
+            let name = number == 1 ? baseName : "\(baseName)-\(number)"
             if !names.contains(name) { return name }
         }
         throw StorageError(

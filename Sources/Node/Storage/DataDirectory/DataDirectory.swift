@@ -24,9 +24,9 @@ public final class DataDirectory: Sendable {
     public let ballast: Ballast
     let disk: any StorageDisk
     private let lock: any StorageLock
-    private let mark: Mutex<DirectoryMarker>
-    /// The lock that is held while the marker file is written. It is separate from `mark`, so that readers of `mark`
-    /// never wait for the disk.
+    private let cachedMarker: Mutex<DirectoryMarker>
+    /// The lock that is held while the marker file is written. It is separate from `cachedMarker`, so that readers of
+    /// `cachedMarker` never wait for the disk.
     private let markerWriteLock = Mutex(())
 
     /// Opens the directory, or creates it (mode 0700, with missing parents). The path may be or contain a symbolic
@@ -48,32 +48,32 @@ public final class DataDirectory: Sendable {
     ///   completed.
     init(
         path: String, backendType: String, disk: any StorageDisk, newIdentity: UInt64?,
-        reserveUnit: Int = Reserves.standardUnit
+        reserveUnit: Int = Reserves.defaultUnitBytes
     ) throws(StorageError) {
         self.path = path
         self.backendType = backendType
         self.disk = disk
-        ballast = Ballast(disk, directory: path, pieceBytes: reserveUnit)
-        try DataDirectory.makeDurable(path, disk)
+        ballast = Ballast(disk, directory: path, fileBytes: reserveUnit)
+        try DataDirectory.createDirectoryDurably(path, disk)
         try DataDirectory.checkPermissions(path, disk)
         let kvDirectory = "\(path)/.kv"
         // This check precedes any write, so that a directory with other files stays unchanged.
         try DataDirectory.requireMarkerOrEmpty(path, disk)
-        try DataDirectory.makeDurable(kvDirectory, disk)
+        try DataDirectory.createDirectoryDurably(kvDirectory, disk)
         lock = try ballast.retryingOnFullDisk { () throws(StorageError) in try disk.lock("\(kvDirectory)/lock") }
-        let found: DirectoryMarker
+        let storedMarker: DirectoryMarker
         do throws(StorageError) {
             try DataDirectory.rejectConverted(path, disk)
             try DataDirectory.rejectConverting(path, disk)
-            if newIdentity == nil { try DataDirectory.rejectHalfSetAside(path, disk) }
+            if newIdentity == nil { try DataDirectory.rejectPartlySetAside(path, disk) }
             try DataDirectory.finishSettingAside(path, disk)
             // This always syncs `kvDirectory`, which also makes the marker's directory entry durable if its writer
             // crashed before syncing.
-            try DataDirectory.makeDurable("\(kvDirectory)/journal", disk)
+            try DataDirectory.createDirectoryDurably("\(kvDirectory)/journal", disk)
             // The marker is read only after taking the lock, because the previous holder of the lock may have written
             // it.
-            if try disk.names(in: kvDirectory).contains(DataDirectory.markerName) {
-                found = try DataDirectory.readMarker(
+            if try disk.entryNames(in: kvDirectory).contains(DataDirectory.markerName) {
+                storedMarker = try DataDirectory.readMarker(
                     "\(kvDirectory)/\(DataDirectory.markerName)", type: backendType, disk)
                 isNew = false
             } else {
@@ -81,18 +81,18 @@ public final class DataDirectory: Sendable {
                 guard let newIdentity else {
                     throw StorageError(.foreign, "the directory contains no node data", path: path)
                 }
-                found = DirectoryMarker(type: backendType, identity: newIdentity)
+                storedMarker = DirectoryMarker(type: backendType, identity: newIdentity)
                 isNew = true
-                try DataDirectory.write(found, into: kvDirectory, disk)
+                try DataDirectory.write(storedMarker, into: kvDirectory, disk)
             }
         } catch {
             lock.release()
             throw error
         }
-        identity = found.identity
-        level = found.level
-        mark = Mutex(found)
-        if newIdentity != nil { ballast.resume() }
+        identity = storedMarker.identity
+        level = storedMarker.level
+        cachedMarker = Mutex(storedMarker)
+        if newIdentity != nil { ballast.detectEarlierShortage() }
     }
 
     deinit { release() }
@@ -104,7 +104,7 @@ public final class DataDirectory: Sendable {
         try journal.names().contains { SegmentHeader.number(of: $0) != nil }
     }
 
-    var currentMarker: DirectoryMarker { mark.locked { $0 } }
+    var currentMarker: DirectoryMarker { cachedMarker.locked { $0 } }
 
     /// The directory's current cluster version. Unlike `level`, it includes any increase since the directory was
     /// opened.
@@ -118,7 +118,7 @@ public final class DataDirectory: Sendable {
             var changed = currentMarker
             change(&changed)
             try write(Array(changed.text.utf8), "\(path)/.kv/\(DataDirectory.markerName)")
-            mark.locked { [changed] in $0 = changed }
+            cachedMarker.locked { [changed] in $0 = changed }
         }
     }
 
@@ -127,12 +127,12 @@ public final class DataDirectory: Sendable {
 
     /// Creates the directory if it is missing. Syncs its parent in either case, because the process that created the
     /// directory may not have made the directory entry durable.
-    static func makeDurable(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
+    static func createDirectoryDurably(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         let parentPath = parentDirectory(of: path)
         switch try disk.makeDirectory(path) {
-        case .made:
+        case .created:
             try disk.syncDirectory(parentPath)
-        case .existed:
+        case .alreadyExists:
             do {
                 try disk.syncDirectory(parentPath)
             } catch  where error.code == .readOnly {
@@ -141,8 +141,8 @@ public final class DataDirectory: Sendable {
             }
         case .parentMissing:
             guard parentPath != path else { throw StorageError(.io, "cannot create the directory", path: path) }
-            try makeDurable(parentPath, disk)
-            try makeDurable(path, disk)
+            try createDirectoryDurably(parentPath, disk)
+            try createDirectoryDurably(path, disk)
         }
     }
 
@@ -161,18 +161,18 @@ public final class DataDirectory: Sendable {
     /// Rejects a directory that has no marker and is not empty, because the file backend would mistake any file in it
     /// for a key.
     private static func requireMarkerOrEmpty(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
-        var names = try disk.names(in: path)
+        var names = try disk.entryNames(in: path)
         var remedy = "choose an empty directory"
         if names.contains(".kv") {
-            let kvDirectory = try disk.names(in: "\(path)/.kv")
-            if [markerName, setAsideMarkerName, convertingName].contains(where: kvDirectory.contains) { return }
+            let kvFileNames = try disk.entryNames(in: "\(path)/.kv")
+            if [markerName, setAsideMarkerName, convertingFileName].contains(where: kvFileNames.contains) { return }
             names.removeAll(where: try keptEntries(in: path, disk).contains)
-            if kvDirectory.contains("journal") {
+            if kvFileNames.contains("journal") {
                 remedy =
                     "if it was one, its file .kv/\(markerName) is missing: restore it, or \(StorageError.rebuildAdvice)"
             }
         }
-        guard let first = names.filter({ isContent($0) }).sorted().first else { return }
+        guard let first = names.filter({ mayBelongToBackend($0) }).sorted().first else { return }
         throw StorageError(
             .foreign,
             "the directory is not a data directory and already contains '\(first)'; \(remedy)",
@@ -182,7 +182,7 @@ public final class DataDirectory: Sendable {
     /// Rejects a journal without a marker. The marker is durable before the journal is created, so segments without a
     /// marker are the remains of a corrupt data directory.
     private static func requireNoJournal(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
-        guard try disk.names(in: path).contains(where: { SegmentHeader.number(of: $0) != nil }) else { return }
+        guard try disk.entryNames(in: path).contains(where: { SegmentHeader.number(of: $0) != nil }) else { return }
         throw StorageError(
             .damaged,
             """
@@ -190,8 +190,9 @@ public final class DataDirectory: Sendable {
             """, path: path)
     }
 
-    static func write(_ mark: DirectoryMarker, into kvDirectory: String, _ disk: any StorageDisk) throws(StorageError) {
-        try writeText(mark.text, kvDirectory, markerName, disk)
+    static func write(_ marker: DirectoryMarker, into kvDirectory: String, _ disk: any StorageDisk) throws(StorageError)
+    {
+        try writeText(marker.text, kvDirectory, markerName, disk)
     }
 
     /// Writes a small file atomically: after a crash it exists completely or not at all. Durable on return.
@@ -204,7 +205,7 @@ public final class DataDirectory: Sendable {
     private static func readMarker(
         _ path: String, type: String, _ disk: any StorageDisk
     ) throws(StorageError) -> DirectoryMarker {
-        let marker = try marker(path, disk)
+        let marker = try readMarker(path, disk)
         guard marker.type == type else {
             throw StorageError(
                 .foreign,
@@ -216,7 +217,7 @@ public final class DataDirectory: Sendable {
         return marker
     }
 
-    static func marker(_ path: String, _ disk: any StorageDisk) throws(StorageError) -> DirectoryMarker {
+    static func readMarker(_ path: String, _ disk: any StorageDisk) throws(StorageError) -> DirectoryMarker {
         try DirectoryMarker(readText(path, disk), path: path)
     }
 

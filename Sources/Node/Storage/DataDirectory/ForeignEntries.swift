@@ -14,10 +14,12 @@ package struct ForeignEntries {
 
     init(in path: String, besides files: BackendFiles, _ disk: any StorageDisk) throws(StorageError) {
         self.path = path
-        let candidates = try disk.names(in: path).filter { DataDirectory.isContent($0) && !$0.hasPrefix(".backend") }
+        let candidates = try disk.entryNames(in: path).filter {
+            DataDirectory.mayBelongToBackend($0) && !$0.hasPrefix(".backend")
+        }
         names = candidates.sorted().filter { name in
             switch files {
-            case .named(let own): !own.contains(name)
+            case .named(let backendNames): !backendNames.contains(name)
             case .everyFile: name.hasPrefix(".") || !Self.isFile(name, in: path)
             case .unknown: Self.isForeignEntry(name, in: path)
             }
@@ -29,11 +31,11 @@ package struct ForeignEntries {
     /// - Throws: `.foreign`, with the names of the conflicting entries.
     package func requireNoNameConflicts(for files: BackendFiles, created: [String] = []) throws(StorageError) {
         var needed = Set(created)
-        if case .named(let own) = files { needed.formUnion(own) }
-        let obstacles = names.filter { needed.contains($0) || files == .everyFile && !$0.hasPrefix(".") }
-        guard !obstacles.isEmpty else { return }
-        let listed = obstacles.prefix(3).map { "'\($0)'" }.joined(separator: ", ")
-        let more = obstacles.count > 3 ? " and \(obstacles.count - 3) more" : ""
+        if case .named(let backendNames) = files { needed.formUnion(backendNames) }
+        let conflicts = names.filter { needed.contains($0) || files == .everyFile && !$0.hasPrefix(".") }
+        guard !conflicts.isEmpty else { return }
+        let listed = conflicts.prefix(3).map { "'\($0)'" }.joined(separator: ", ")
+        let more = conflicts.count > 3 ? " and \(conflicts.count - 3) more" : ""
         let reason = files == .everyFile ? "uses every name in it for a key" : "needs the same names"
         throw StorageError(
             .foreign,

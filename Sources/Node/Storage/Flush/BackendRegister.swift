@@ -8,63 +8,66 @@ import KVProtocols
 enum BackendRegister {
     private static let partBytes = 512 << 10
     /// An upper bound for the number of parts. It is never exceeded, because a transaction record holds at most
-    /// `transactionBytes` of transactions, plus one more transaction, plus their keys.
+    /// `maximumTransactionBytes` of transactions, plus one more transaction, plus their keys.
     private static let maximumParts = 256
 
-    static func name(_ part: Int) -> String { part == 0 ? "register" : "register_\(part)" }
+    static func partName(_ part: Int) -> String { part == 0 ? "register" : "register_\(part)" }
 
     /// The number of parts of a transaction record with this encoded length.
-    static func parts(of length: Int) -> Int { max(1, (length + partBytes - 1) / partBytes) }
+    static func partCount(forLength length: Int) -> Int { max(1, (length + partBytes - 1) / partBytes) }
 
     /// Returns the operations that store a transaction record. They also delete any surplus parts of the previous
-    /// record, which has `former` parts.
-    static func operations(_ partition: PartitionID, _ register: Register, former: Int) -> [StorageOperation] {
+    /// record, which has `previousPartCount` parts.
+    static func operations(_ partition: PartitionID, _ register: Register, previousPartCount: Int) -> [StorageOperation]
+    {
         let bytes = RegisterCodec.encode(register)
-        let count = parts(of: bytes.count)
-        return (0..<max(count, former)).map { part in
-            guard part < count else { return .metadata(.partition(partition), name(part), nil) }
+        let count = partCount(forLength: bytes.count)
+        return (0..<max(count, previousPartCount)).map { part in
+            guard part < count else { return .metadata(.partition(partition), partName(part), nil) }
             var writer = ByteWriter()
-            if part == 0 { writer.integer(UInt32(bytes.count)) }
-            writer.bytes(Array(bytes[part * partBytes..<min(bytes.count, (part + 1) * partBytes)]))
-            return .metadata(.partition(partition), name(part), writer.bytes)
+            if part == 0 { writer.writeInteger(UInt32(bytes.count)) }
+            writer.writeBytes(Array(bytes[part * partBytes..<min(bytes.count, (part + 1) * partBytes)]))
+            return .metadata(.partition(partition), partName(part), writer.bytes)
         }
     }
 
     /// Reads the names and values of all parts of a partition's transaction record; empty if there is none.
     /// - Throws: `.damaged`, and the errors of the backend's `metadata`.
-    static func read(
+    static func readParts(
         _ backend: any StorageBackend, _ partition: PartitionID
     ) throws(StorageError) -> [(name: String, bytes: [UInt8])] {
-        guard let head = try backend.metadata(.partition(partition), name(0)) else { return [] }
-        let length = head.withUnsafeBytes { bytes in
+        guard let firstPart = try backend.metadata(.partition(partition), partName(0)) else { return [] }
+        let length = firstPart.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
-            return reader.integer(UInt32.self).map { Int($0) }
+            return reader.readInteger(UInt32.self).map { Int($0) }
         }
-        guard let length, length <= maximumParts * partBytes else { throw corruption(partition) }
-        var parts = [(name: name(0), bytes: head)]
-        for part in 1..<max(1, Self.parts(of: length)) {
-            guard let bytes = try backend.metadata(.partition(partition), name(part)) else {
-                throw corruption(partition)
+        guard let length, length <= maximumParts * partBytes else { throw corruptionError(partition) }
+        var parts = [(name: partName(0), bytes: firstPart)]
+        for part in 1..<max(1, Self.partCount(forLength: length)) {
+            guard let bytes = try backend.metadata(.partition(partition), partName(part)) else {
+                throw corruptionError(partition)
             }
-            parts.append((name(part), bytes))
+            parts.append((partName(part), bytes))
         }
-        guard parts.reduce(-4, { $0 + $1.bytes.count }) == length else { throw corruption(partition) }
+        guard parts.reduce(-4, { $0 + $1.bytes.count }) == length else { throw corruptionError(partition) }
         return parts
     }
 
     /// Reads and decodes the transaction record. Returns `nil` if there is none.
-    /// - Throws: the same errors as `read`.
-    static func register(
+    /// - Throws: the same errors as `readParts`.
+    static func readRegister(
         _ backend: any StorageBackend, _ partition: PartitionID
     ) throws(StorageError) -> (register: Register, parts: Int)? {
-        let parts = try read(backend, partition)
+        let parts = try readParts(backend, partition)
         guard !parts.isEmpty else { return nil }
-        let whole = Array(parts.map(\.bytes).joined().dropFirst(4))
-        guard let register = whole.withUnsafeBytes({ RegisterCodec.decode($0) }) else { throw corruption(partition) }
+        let encoded = Array(parts.map(\.bytes).joined().dropFirst(4))
+        guard let register = encoded.withUnsafeBytes({ RegisterCodec.decode($0) }) else {
+            throw corruptionError(partition)
+        }
         return (register, parts.count)
     }
 
-    static func corruption(_ partition: PartitionID) -> StorageError {
+    static func corruptionError(_ partition: PartitionID) -> StorageError {
         StorageError(.damaged, "the transaction record of partition \(partition) is unreadable")
     }
 }

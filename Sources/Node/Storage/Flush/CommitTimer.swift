@@ -7,20 +7,20 @@ final class CommitTimer: StorageBackend {
 
     private let backend: any StorageBackend
     private let clock: NodeClock
-    private let measured = Mutex<Totals>((DurationHistogram(), 0))
+    private let measuredTotals = Mutex<Totals>((DurationHistogram(), 0))
 
     init(_ backend: any StorageBackend, clock: NodeClock) {
         self.backend = backend
         self.clock = clock
     }
 
-    var totals: Totals { measured.locked { $0 } }
+    var totals: Totals { measuredTotals.locked { $0 } }
 
     func apply(_ batch: [StorageOperation]) throws(StorageError) {
-        let began = clock.monotonicNanoseconds()
+        let startedAt = clock.monotonicNanoseconds()
         try backend.apply(batch)
-        let nanoseconds = clock.monotonicNanoseconds() &- began
-        measured.locked { totals in
+        let nanoseconds = clock.monotonicNanoseconds() &- startedAt
+        measuredTotals.locked { totals in
             totals.times.record(nanoseconds)
             totals.operations &+= UInt64(batch.count)
         }

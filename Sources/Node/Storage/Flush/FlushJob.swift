@@ -11,10 +11,10 @@ struct FlushJob: Sendable {
     /// The digests of the changed partitions, by partition index, as of `checkpoint.position`.
     let digests: [Int: PartitionDigest]
     /// For each changed partition, the highest version that was ever stored in it.
-    var newest: [Int: Version] = [:]
+    var highestVersions: [Int: Version] = [:]
     /// For each partition whose transaction record this generation replaces, the maximum number of parts that the old
     /// record has in the backend; see `BackendRegister`.
-    var registerParts: [Int: Int] = [:]
+    var registerPartCounts: [Int: Int] = [:]
     let checkpoint: StorageCheckpoint
     /// The manifest, which is stored before anything else.
     var manifest: StorageManifest?
@@ -22,27 +22,27 @@ struct FlushJob: Sendable {
     /// Whether deletes must be applied first, because the disk was full and they free space that other operations need.
     var deletesFirst = false
     /// The size at or above which a metadata value is assumed to be a part of a large transaction record.
-    var largeMetadataBytes = Reserves.standardUnit
+    var largeMetadataBytes = Reserves.defaultUnitBytes
     /// Whether `applyDeletes` has completed.
-    private var hasDeleted = false
+    private var hasAppliedDeletes = false
 
     init(
-        generation: OverlayGeneration, digests: [Int: PartitionDigest], newest: [Int: Version] = [:],
+        generation: OverlayGeneration, digests: [Int: PartitionDigest], highestVersions: [Int: Version] = [:],
         checkpoint: StorageCheckpoint, limits: Limits
     ) {
         self.generation = generation
         self.digests = digests
-        self.newest = newest
+        self.highestVersions = highestVersions
         self.checkpoint = checkpoint
         self.limits = limits
     }
 
     /// The size limits of one batch.
     struct Limits: Sendable {
-        var operations = BackendLoad.batchOperations
-        var bytes = BackendLoad.batchBytes
+        var operations = BackendRequestLimits.batchOperations
+        var bytes = BackendRequestLimits.batchBytes
 
-        func times(_ factor: Int) -> Limits { Limits(operations: operations * factor, bytes: bytes * factor) }
+        func scaled(_ factor: Int) -> Limits { Limits(operations: operations * factor, bytes: bytes * factor) }
     }
 
     /// Applies the whole job. The call may be repeated after any error, because every operation specifies an end result
@@ -60,15 +60,15 @@ struct FlushJob: Sendable {
         var batch = Batch(
             backend: backend, limits: limits, largeMetadataBytes: largeMetadataBytes, freeBallast: freeBallast,
             pause: pause)
-        if !hasDeleted { try addManifest(to: &batch, backend) }
-        let partitions = generation.touched.sorted()
-        for partition in partitions where generation.partitions[partition].isWiped && !hasDeleted {
+        if !hasAppliedDeletes { try addManifest(to: &batch, backend) }
+        let partitions = generation.changedPartitions.sorted()
+        for partition in partitions where generation.partitions[partition].isWiped && !hasAppliedDeletes {
             try batch.add(.wipe(PartitionID(UInt16(partition))), bytes: 0)
         }
         for partition in partitions {
             try add(partition, to: &batch)
         }
-        for (name, bytes) in generation.node.sorted(by: { $0.key < $1.key }) {
+        for (name, bytes) in generation.nodeMetadata.sorted(by: { $0.key < $1.key }) {
             try batch.add(.metadata(.node, name, bytes), bytes: bytes?.count ?? 0)
         }
         // The checkpoint asserts that all operations above are stored. If batches are not atomic, the checkpoint
@@ -85,14 +85,14 @@ struct FlushJob: Sendable {
     mutating func applyDeletes(
         _ backend: any StorageBackend, freeBallast: ((StorageError, Bool) -> Bool)? = nil
     ) throws(StorageError) {
-        guard !hasDeleted else { return }
+        guard !hasAppliedDeletes else { return }
         var batch = Batch(
-            backend: backend, limits: FlushJob.smallest, largeMetadataBytes: largeMetadataBytes,
+            backend: backend, limits: FlushJob.deleteBatchLimits, largeMetadataBytes: largeMetadataBytes,
             freeBallast: freeBallast,
             pause: nil)
         batch.isDivisible = true
         try addManifest(to: &batch, backend)
-        for partition in generation.touched.sorted() {
+        for partition in generation.changedPartitions.sorted() {
             let id = PartitionID(UInt16(partition))
             let changes = generation.partitions[partition]
             if changes.isWiped { try batch.add(.wipe(id), bytes: 0) }
@@ -102,7 +102,7 @@ struct FlushJob: Sendable {
             for item in deletes { try batch.add(FlushJob.operation(id, item.key, item.value), bytes: 0) }
         }
         try batch.apply()
-        hasDeleted = true
+        hasAppliedDeletes = true
     }
 
     private func addManifest(to batch: inout Batch, _ backend: any StorageBackend) throws(StorageError) {
@@ -111,7 +111,7 @@ struct FlushJob: Sendable {
         if !backend.capabilities.atomicBatches { try batch.apply() }
     }
 
-    private static let smallest = Limits(operations: 64, bytes: 64 << 10)
+    private static let deleteBatchLimits = Limits(operations: 64, bytes: 64 << 10)
 
     private static func operation(_ id: PartitionID, _ key: OverlayKey, _ entry: OverlayEntry) -> StorageOperation {
         switch entry {
@@ -126,14 +126,15 @@ struct FlushJob: Sendable {
         if let register = generation.registers[partition] {
             // The transaction record's parts come first, so that a batch boundary between two parts does not separate
             // the partition's records from their digest.
-            for part in BackendRegister.operations(id, register, former: registerParts[partition] ?? 1) {
+            for part in BackendRegister.operations(id, register, previousPartCount: registerPartCounts[partition] ?? 1)
+            {
                 try batch.add(part, bytes: part.metadataBytes)
             }
         }
         var isFirst: Bool = true
-        for item in changes.sorted() where !hasDeleted || !item.value.isDelete {
-            let length = item.key.key.bytes.count + item.value.bytes
-            if !exchange(&isFirst, with: false), batch.isFull(with: length) {
+        for item in changes.sorted() where !hasAppliedDeletes || !item.value.isDelete {
+            let length = item.key.key.bytes.count + item.value.valueBytes
+            if !exchange(&isFirst, with: false), batch.isFull(forAdding: length) {
                 // The batch ends within the partition, so the stored digest will not match the stored records. Mark it
                 // as invalid until the flush is complete.
                 batch.append(
@@ -148,7 +149,8 @@ struct FlushJob: Sendable {
         if let digest = digests[partition] {
             batch.append(
                 .metadata(
-                    .partition(id), StorageCheckpoint.digestName, DigestCodec.encode(digest, newest: newest[partition])),
+                    .partition(id), StorageCheckpoint.digestName,
+                    DigestCodec.encode(digest, newest: highestVersions[partition])),
                 bytes: 0)
         }
     }
@@ -182,13 +184,13 @@ private struct Batch {
         self.pause = pause
     }
 
-    func isFull(with length: Int) -> Bool {
+    func isFull(forAdding length: Int) -> Bool {
         operations.count >= limits.operations || (bytes > 0 && bytes + length > limits.bytes)
     }
 
     /// Adds an operation. If the batch is full, applies the collected operations first.
     mutating func add(_ operation: StorageOperation, bytes length: Int) throws(StorageError) {
-        if isFull(with: length) {
+        if isFull(forAdding: length) {
             let count = operations.count
             try apply()
             if let pause { limits = pause(count) }
@@ -221,7 +223,7 @@ private struct Batch {
                 try apply(Array(operations[..<half]))
                 return try apply(Array(operations[half...]))
             }
-            guard freeBallast?(error, operations.contains { $0.holdsValue(largeMetadataBytes) }) == true else {
+            guard freeBallast?(error, operations.contains { $0.onlyConsumesSpace(largeMetadataBytes) }) == true else {
                 throw error
             }
         }
@@ -232,7 +234,7 @@ private struct Batch {
 extension StorageOperation {
     /// Whether the operation consumes space without freeing any: a put of a value, or a part of a large transaction
     /// record. Deletes free space, and other metadata replaces existing data.
-    fileprivate func holdsValue(_ largeMetadataBytes: Int) -> Bool {
+    fileprivate func onlyConsumesSpace(_ largeMetadataBytes: Int) -> Bool {
         if case .put(_, _, let record) = self { return !record.isTombstone }
         return metadataBytes >= largeMetadataBytes
     }

@@ -22,26 +22,27 @@ enum FlushPacing {
     }
 
     /// The factor by which batches grow at the highest urgency.
-    static let growth = BackendLoad.urgentBatchFactor
+    static let urgentBatchFactor = BackendRequestLimits.urgentBatchFactor
     /// The ratio of pause time to working time.
-    static let factor: UInt64 = 8
+    static let pauseFactor: UInt64 = 8
     /// The maximum total pause of one flush, including the pause after it, in milliseconds.
-    static let longestMilliseconds: UInt64 = 4_000
+    static let maxTotalPauseMilliseconds: UInt64 = 4_000
 
-    /// Returns the pause, in milliseconds, after a batch that ran for `took` milliseconds.
+    /// Returns the pause, in milliseconds, after a batch that ran for `elapsed` milliseconds.
     /// - Parameters:
-    ///   - part: the number of operations in the batch.
-    ///   - whole: the number of operations in the flush.
-    static func rest(afterMilliseconds took: UInt64, part: Int, of whole: Int) -> UInt64 {
-        let share = longestMilliseconds * UInt64(max(0, part)) / UInt64(max(1, part, whole))
-        return min(factor * min(took, longestMilliseconds), share)
+    ///   - operations: the number of operations in the batch.
+    ///   - totalOperations: the number of operations in the flush.
+    static func pause(afterBatchOf elapsed: UInt64, operations: Int, outOf totalOperations: Int) -> UInt64 {
+        let maxBatchPause =
+            maxTotalPauseMilliseconds * UInt64(max(0, operations)) / UInt64(max(1, operations, totalOperations))
+        return min(pauseFactor * min(elapsed, maxTotalPauseMilliseconds), maxBatchPause)
     }
 
-    /// Returns the remaining pause, in milliseconds, after a flush that ran for `took` milliseconds in total, of which
-    /// it paused for `pausedMilliseconds`.
-    static func rest(afterFlushOf took: UInt64, pausedMilliseconds: UInt64) -> UInt64 {
-        let work = min(took - min(pausedMilliseconds, took), longestMilliseconds)
-        let all = min(factor * work, longestMilliseconds)
-        return all - min(pausedMilliseconds, all)
+    /// Returns the remaining pause, in milliseconds, after a flush that ran for `elapsed` milliseconds in total, of
+    /// which it paused for `pausedMilliseconds`.
+    static func pause(afterFlushOf elapsed: UInt64, pausedMilliseconds: UInt64) -> UInt64 {
+        let work = min(elapsed - min(pausedMilliseconds, elapsed), maxTotalPauseMilliseconds)
+        let totalPause = min(pauseFactor * work, maxTotalPauseMilliseconds)
+        return totalPause - min(pausedMilliseconds, totalPause)
     }
 }

@@ -2,14 +2,14 @@
 /// the time to `tick`.
 struct FlushSchedule {
     /// The time since the last change after which the storage counts as idle.
-    private static let quietMilliseconds: UInt64 = 100
+    private static let idleAfterMilliseconds: UInt64 = 100
     /// How long changes accumulate under load. Together with the size limit of the write buffer (the overlay), this
     /// bounds the journal replay after a crash.
     private static let accumulationMilliseconds: UInt64 = 5_000
     /// The changes per second at or above which the storage is under load.
-    private static let loadedRate: UInt64 = 1_000
+    private static let loadedChangesPerSecond: UInt64 = 1_000
     /// How long a flush may be blocked by a full disk before later changes are merged into it.
-    private static let stuckMilliseconds: UInt64 = 1000
+    private static let mergeAfterMilliseconds: UInt64 = 1000
 
     private let flushDelayMilliseconds: UInt64
     /// The time of the last tick.
@@ -20,40 +20,43 @@ struct FlushSchedule {
     private var dirtySincePosition: UInt64 = 0
     /// The position of the last appended journal entry, as of the last tick.
     private var appendedAtTick: UInt64 = 0
-    private var stagedMilliseconds: UInt64 = 0
+    /// The time of the last tick at which new journal entries had been appended.
+    private var lastChangeAtMilliseconds: UInt64 = 0
     /// The start time of the current flush.
-    private var flushSinceMilliseconds: UInt64 = 0
+    private var flushStartedAtMilliseconds: UInt64 = 0
+    /// The end of the pause after the last flush.
     private var pausedUntilMilliseconds: UInt64 = 0
     /// When the backend's statistics were last requested.
-    private var measuredMilliseconds: UInt64 = 0
+    private var statisticsRequestedAtMilliseconds: UInt64 = 0
 
     init(flushDelayMilliseconds: UInt64) { self.flushDelayMilliseconds = flushDelayMilliseconds }
 
     /// Whether the oldest unflushed change has waited long enough, and the flusher's pause is over.
-    var isDue: Bool {
+    var isFlushDue: Bool {
         let waited = nowMilliseconds - min(dirtySinceMilliseconds, nowMilliseconds)
         return waited >= flushDelayMilliseconds && nowMilliseconds >= pausedUntilMilliseconds
     }
 
     /// Whether to keep accumulating changes. Under load, a later flush is much cheaper, because its changes share more
     /// pages.
-    var isAccumulating: Bool {
+    var shouldKeepAccumulating: Bool {
         let waited: UInt64 = nowMilliseconds - min(dirtySinceMilliseconds, nowMilliseconds)
         let changes: UInt64 = appendedAtTick - min(dirtySincePosition, appendedAtTick)
-        return !isQuiet && waited < Self.accumulationMilliseconds && changes * 1_000 >= waited * Self.loadedRate
+        return !isIdle && waited < Self.accumulationMilliseconds
+            && changes * 1_000 >= waited * Self.loadedChangesPerSecond
     }
 
-    var isQuiet: Bool { nowMilliseconds >= stagedMilliseconds + FlushSchedule.quietMilliseconds }
+    var isIdle: Bool { nowMilliseconds >= lastChangeAtMilliseconds + FlushSchedule.idleAfterMilliseconds }
 
     /// Whether the current flush is old enough to be merged with later changes.
-    var mayMergeFlush: Bool { nowMilliseconds >= flushSinceMilliseconds + FlushSchedule.stuckMilliseconds }
+    var mayMergeFlush: Bool { nowMilliseconds >= flushStartedAtMilliseconds + FlushSchedule.mergeAfterMilliseconds }
 
     mutating func tick(nowMilliseconds now: UInt64, appended: UInt64) {
         if nowMilliseconds == 0 { dirtySinceMilliseconds = now }
         nowMilliseconds = max(now, nowMilliseconds)
         if appended != appendedAtTick {
             appendedAtTick = appended
-            stagedMilliseconds = nowMilliseconds
+            lastChangeAtMilliseconds = nowMilliseconds
         }
     }
 
@@ -61,20 +64,20 @@ struct FlushSchedule {
         (dirtySinceMilliseconds, dirtySincePosition) = (nowMilliseconds, position)
     }
 
-    mutating func beginFlush() { flushSinceMilliseconds = nowMilliseconds }
+    mutating func beginFlush() { flushStartedAtMilliseconds = nowMilliseconds }
 
     /// Records the end of a flush, and schedules the pause after it.
     /// - Parameter pausedMilliseconds: how long the flush paused between its batches, in milliseconds.
     mutating func finishFlush(pausedMilliseconds: UInt64) {
-        let took = nowMilliseconds - flushSinceMilliseconds
+        let elapsed = nowMilliseconds - flushStartedAtMilliseconds
         pausedUntilMilliseconds =
-            nowMilliseconds + FlushPacing.rest(afterFlushOf: took, pausedMilliseconds: pausedMilliseconds)
+            nowMilliseconds + FlushPacing.pause(afterFlushOf: elapsed, pausedMilliseconds: pausedMilliseconds)
     }
 
     /// Whether the backend's statistics should be refreshed now. Returns `true` at most once a second.
-    mutating func measureIfDue() -> Bool {
-        let isDue = nowMilliseconds - min(measuredMilliseconds, nowMilliseconds) >= 1000
-        if isDue { measuredMilliseconds = nowMilliseconds }
+    mutating func claimStatisticsRefresh() -> Bool {
+        let isDue = nowMilliseconds - min(statisticsRequestedAtMilliseconds, nowMilliseconds) >= 1000
+        if isDue { statisticsRequestedAtMilliseconds = nowMilliseconds }
         return isDue
     }
 }

@@ -11,40 +11,40 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         var job: FlushJob?
         /// The generations to deallocate on this thread, because freeing a hundred thousand records would block the
         /// node's event loop.
-        var discarded: [OverlayGeneration] = []
+        var generationsToFree: [OverlayGeneration] = []
         var isStopping = false
-        var flushed: UInt64 = 0
-        var flushes: UInt64 = 0
+        var flushedPosition: UInt64 = 0
+        var flushCount: UInt64 = 0
         /// How long the current or last flush has paused between its batches, in milliseconds.
         var pausedMilliseconds: UInt64 = 0
         /// The urgency of the current flush.
         var urgency = FlushPacing.Urgency.none
         var error: StorageError?
         /// The monotonic time at which the backend received its current batch, in nanoseconds; `nil` between batches.
-        var batchSince: UInt64?
+        var batchStartedAt: UInt64?
         /// The number of consecutive attempts that were blocked by another program's transaction.
-        var busyAttempts = 0
+        var blockedAttemptCount = 0
         /// The backend's most recent statistics.
-        var metrics: Result<BackendStatistics, StorageError>?
-        var wantsMetrics = false
+        var cachedStatistics: Result<BackendStatistics, StorageError>?
+        var isStatisticsRefreshRequested = false
 
         /// Returns whether statistics were requested, and clears the request.
         mutating func takeStatisticsRequest() -> Bool {
-            defer { wantsMetrics = false }
-            return wantsMetrics
+            defer { isStatisticsRefreshRequested = false }
+            return isStatisticsRefreshRequested
         }
     }
 
     private enum Work {
         case run(FlushJob)
         case free([OverlayGeneration])
-        case measure
+        case refreshStatistics
         case stop
     }
 
     /// The number of attempts that may fail with `.inUse` without being reported, because other programs may briefly
     /// read a backend's files.
-    private static let quietAttempts = 4
+    private static let maxUnreportedAttempts = 4
 
     private let backend: CommitTimer
     private let monitor = Monitor(State())
@@ -69,25 +69,26 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     }
 
     /// The number of completed flushes.
-    var flushes: UInt64 { monitor.look { $0.flushes } }
+    var flushCount: UInt64 { monitor.withState { $0.flushCount } }
 
-    var commits: CommitTimer.Totals { backend.totals }
+    var commitTotals: CommitTimer.Totals { backend.totals }
 
     /// Returns the backend's cached statistics. They are cached because some backends count every key, and the node's
     /// event loop cannot wait for that. Only the first call queries the backend itself. With `refreshing`, later calls
     /// request new statistics from the flusher's thread.
     func statistics(refreshing: Bool) throws(StorageError) -> BackendStatistics {
-        let known = monitor.update { state in
+        let cached = monitor.update { state in
             // The first call always sends a request, because the flusher also creates the ballast (the space that is
             // preallocated for a full disk) when it handles one.
-            state.wantsMetrics = state.wantsMetrics || refreshing || state.metrics == nil
-            return state.metrics
+            state.isStatisticsRefreshRequested =
+                state.isStatisticsRefreshRequested || refreshing || state.cachedStatistics == nil
+            return state.cachedStatistics
         }
-        return try (known ?? measure()).get()
+        return try (cached ?? refreshStatistics()).get()
     }
 
     /// The job that has not begun yet, or that waits for a retry, for example until the disk has space.
-    var waitingJob: FlushJob? { monitor.look { $0.job } }
+    var waitingJob: FlushJob? { monitor.withState { $0.job } }
 
     func start(_ job: FlushJob) {
         monitor.update { state in
@@ -108,21 +109,21 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     }
 
     /// How long the backend has been working on its current batch; `nil` when it has none.
-    var batchDuration: Duration? { monitor.look { $0.batchSince.map(elapsed) } }
+    var batchDuration: Duration? { monitor.withState { $0.batchStartedAt.map(elapsed) } }
 
     private func elapsed(since start: UInt64) -> Duration { .nanoseconds(clock.monotonicNanoseconds() - start) }
 
     /// Raises the urgency of the current flush. The urgency never decreases.
     func raiseUrgency(_ urgency: FlushPacing.Urgency) {
-        guard monitor.look({ $0.urgency < urgency }) else { return }
+        guard monitor.withState({ $0.urgency < urgency }) else { return }
         monitor.update { $0.urgency = urgency }
     }
 
     /// How long the last flush paused between its batches, in milliseconds.
-    var pausedMilliseconds: UInt64 { monitor.look { $0.pausedMilliseconds } }
+    var pausedMilliseconds: UInt64 { monitor.withState { $0.pausedMilliseconds } }
 
     func discard(_ generation: OverlayGeneration) {
-        monitor.update { $0.discarded.append(generation) }
+        monitor.update { $0.generationsToFree.append(generation) }
     }
 
     /// Stops the thread after it has completed any current job, or as soon as possible if `abandoning`. Returns the
@@ -134,21 +135,21 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
             if abandoning { state.job = nil }
         }
         if let thread { thread.join() } else { run() }
-        let (flushed, error) = monitor.look { ($0.flushed, $0.error) }
+        let (flushedPosition, error) = monitor.withState { ($0.flushedPosition, $0.error) }
         if let error, !abandoning { throw error }
-        return flushed
+        return flushedPosition
     }
 
     func step() -> WorkerStep {
         guard !hasEnded else { return .ended }
-        let work = monitor.look { state -> Work? in
+        let work = monitor.withState { state -> Work? in
             if let job = state.job.take() { return .run(job) }
             if state.isStopping { return .stop }
-            if !state.discarded.isEmpty {
-                defer { state.discarded = [] }
-                return .free(state.discarded)
+            if !state.generationsToFree.isEmpty {
+                defer { state.generationsToFree = [] }
+                return .free(state.generationsToFree)
             }
-            return state.takeStatisticsRequest() ? .measure : nil
+            return state.takeStatisticsRequest() ? .refreshStatistics : nil
         }
         switch work {
         case nil: return .idle
@@ -156,15 +157,18 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         case .free(let generations):
             _ = consume generations
             return .worked
-        case .measure:
-            measureAndFill()
+        case .refreshStatistics:
+            refreshStatisticsAndFillBallast()
             return .worked
         case .run(let job): return flush(job)
         }
     }
 
     func waitForWork() {
-        monitor.wait { $0.job != nil || $0.isStopping || !$0.discarded.isEmpty || $0.wantsMetrics ? () : nil }
+        monitor.wait {
+            $0.job != nil || $0.isStopping || !$0.generationsToFree.isEmpty || $0.isStatisticsRefreshRequested
+                ? () : nil
+        }
     }
 
     func waitForRetry() {
@@ -172,23 +176,25 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     }
 
     @discardableResult
-    private func measure() -> Result<BackendStatistics, StorageError> {
+    private func refreshStatistics() -> Result<BackendStatistics, StorageError> {
         ballast?.measureFreeSpace()
-        let metrics = Result { () throws(StorageError) in try backend.statistics() }.map(corrected)
-        monitor.update { $0.metrics = metrics }
+        let metrics = Result { () throws(StorageError) in try backend.statistics() }.map(sanitized)
+        monitor.update { $0.cachedStatistics = metrics }
         return metrics
     }
 
-    private func measureAndFill() {
-        if case .success(let metrics) = measure() { ballast?.fill(reusable: metrics.bytesReusable) }
+    private func refreshStatisticsAndFillBallast() {
+        if case .success(let metrics) = refreshStatistics() { ballast?.fill(reusable: metrics.bytesReusable) }
     }
 
     /// Sanitizes a backend's statistics. They may be mere estimates, but the node admits or rejects writes based on
     /// them. The free space is therefore replaced with the node's own measurement, and the other values are clamped so
     /// that no sum overflows.
-    private func corrected(_ reported: BackendStatistics) -> BackendStatistics {
+    private func sanitized(_ reported: BackendStatistics) -> BackendStatistics {
         var metrics = reported
-        if backend.capabilities.durable, let space = ballast?.space { metrics.bytesFree = UInt64(space.freeBytes) }
+        if backend.capabilities.durable, let space = ballast?.lastMeasurement {
+            metrics.bytesFree = UInt64(space.freeBytes)
+        }
         metrics.keys = min(metrics.keys, 1 << 52)
         metrics.bytesFree = min(metrics.bytesFree, 1 << 62)
         metrics.bytesOnDisk = min(metrics.bytesOnDisk, 1 << 62)
@@ -203,44 +209,45 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
 
     private func flush(_ job: FlushJob) -> WorkerStep {
         var job = job
-        monitor.look { $0.batchSince = clock.monotonicNanoseconds() }
-        defer { monitor.look { $0.batchSince = nil } }
+        monitor.withState { $0.batchStartedAt = clock.monotonicNanoseconds() }
+        defer { monitor.withState { $0.batchStartedAt = nil } }
         do {
             if job.deletesFirst { try job.applyDeletes(backend, freeBallast: freeBallast) }
-            var began = clock.monotonicNanoseconds()
+            var startedAt = clock.monotonicNanoseconds()
             try job.run(backend, freeBallast: freeBallast) { [self] operations in
-                let work = elapsed(since: began)
-                monitor.look { $0.batchSince = nil }
+                let work = elapsed(since: startedAt)
+                monitor.withState { $0.batchStartedAt = nil }
                 // Refresh the statistics between batches, because a flush may take seconds, during which the disk may
                 // fill up.
-                if monitor.look({ $0.takeStatisticsRequest() }) { measureAndFill() }
-                rest(after: work, part: operations, of: job.generation.count)
-                began = clock.monotonicNanoseconds()
-                monitor.look { $0.batchSince = clock.monotonicNanoseconds() }
-                return monitor.look { $0.urgency } == .highest ? job.limits.times(FlushPacing.growth) : job.limits
+                if monitor.withState({ $0.takeStatisticsRequest() }) { refreshStatisticsAndFillBallast() }
+                pause(after: work, operations: operations, outOf: job.generation.entryCount)
+                startedAt = clock.monotonicNanoseconds()
+                monitor.withState { $0.batchStartedAt = clock.monotonicNanoseconds() }
+                return monitor.withState { $0.urgency } == .highest
+                    ? job.limits.scaled(FlushPacing.urgentBatchFactor) : job.limits
             }
             ballast?.measureFreeSpace()
             monitor.update { state in
                 state.error = nil
-                state.busyAttempts = 0
-                state.flushed = job.checkpoint.position
-                state.flushes += 1
+                state.blockedAttemptCount = 0
+                state.flushedPosition = job.checkpoint.position
+                state.flushCount += 1
             }
             notify(.flushed(job.checkpoint.position))
             return .worked
         } catch  where FlusherThread.isTransient(error) {
             if error.code == .full { job.deletesFirst = true }
-            let again = job
-            let (isStopping, isQuiet) = monitor.update { state -> (Bool, Bool) in
+            let jobToRetry = job
+            let (isStopping, suppressesReport) = monitor.update { state -> (Bool, Bool) in
                 state.error = error
-                state.busyAttempts = error.code == .inUse ? state.busyAttempts + 1 : 0
-                if !state.isStopping { state.job = again }
-                return (state.isStopping, 1...FlusherThread.quietAttempts ~= state.busyAttempts)
+                state.blockedAttemptCount = error.code == .inUse ? state.blockedAttemptCount + 1 : 0
+                if !state.isStopping { state.job = jobToRetry }
+                return (state.isStopping, 1...FlusherThread.maxUnreportedAttempts ~= state.blockedAttemptCount)
             }
-            if !isQuiet { notify(.flushFailed(error)) }
+            if !suppressesReport { notify(.flushFailed(error)) }
             // Refresh the statistics here, because no other work runs until a flush succeeds, and operators need
             // current statistics to see why it fails.
-            if monitor.look({ $0.takeStatisticsRequest() }) { measure() }
+            if monitor.withState({ $0.takeStatisticsRequest() }) { refreshStatistics() }
             return isStopping ? end() : .retryLater
         } catch {
             monitor.update { $0.error = error }
@@ -273,14 +280,15 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
 
     /// Sleeps between two batches, so that the disk is free for the journal. Sleeps only on the dedicated thread,
     /// because an owner that calls `step` itself cannot wait.
-    private func rest(after work: Duration, part: Int, of whole: Int) {
-        guard thread != nil, monitor.look({ $0.urgency == .none && !$0.isStopping }) else { return }
-        let took = UInt64(max(0, work / .milliseconds(1)))
-        let milliseconds = FlushPacing.rest(afterMilliseconds: took, part: part, of: whole)
-        let began = clock.monotonicNanoseconds()
+    private func pause(after work: Duration, operations: Int, outOf totalOperations: Int) {
+        guard thread != nil, monitor.withState({ $0.urgency == .none && !$0.isStopping }) else { return }
+        let workMilliseconds = UInt64(max(0, work / .milliseconds(1)))
+        let milliseconds = FlushPacing.pause(
+            afterBatchOf: workMilliseconds, operations: operations, outOf: totalOperations)
+        let startedAt = clock.monotonicNanoseconds()
         _ = monitor.wait(milliseconds: Int(milliseconds)) { $0.urgency > .none || $0.isStopping ? () : nil }
-        let pausedMilliseconds = UInt64(max(0, elapsed(since: began) / .milliseconds(1)))
-        monitor.look { $0.pausedMilliseconds += pausedMilliseconds }
+        let pausedMilliseconds = UInt64(max(0, elapsed(since: startedAt) / .milliseconds(1)))
+        monitor.withState { $0.pausedMilliseconds += pausedMilliseconds }
     }
 
     private func end() -> WorkerStep {

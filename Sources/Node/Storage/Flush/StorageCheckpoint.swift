@@ -17,33 +17,35 @@ struct StorageCheckpoint: Hashable, Sendable {
     private static let format: UInt8 = 1
 
     var position: UInt64
-    var directory: UInt64
-    var seed: UInt64
-    var partitions: Int
+    var directoryID: UInt64
+    var digestSeed: UInt64
+    var partitionCount: Int
 
     var bytes: [UInt8] {
         var writer = ByteWriter()
-        writer.integer(StorageCheckpoint.format)
-        for word in [position, directory, seed] { writer.integer(word) }
-        writer.integer(UInt32(partitions))
-        writer.integer(UInt32(0))
+        writer.writeInteger(StorageCheckpoint.format)
+        for word in [position, directoryID, digestSeed] { writer.writeInteger(word) }
+        writer.writeInteger(UInt32(partitionCount))
+        writer.writeInteger(UInt32(0))
         return writer.bytes
     }
 
-    init(position: UInt64, directory: UInt64, seed: UInt64, partitions: Int) {
+    init(position: UInt64, directoryID: UInt64, digestSeed: UInt64, partitionCount: Int) {
         self.position = position
-        self.directory = directory
-        self.seed = seed
-        self.partitions = partitions
+        self.directoryID = directoryID
+        self.digestSeed = digestSeed
+        self.partitionCount = partitionCount
     }
 
     init?(_ bytes: UnsafeRawBufferPointer) {
         var reader = ByteReader(bytes)
-        guard reader.integer(UInt8.self) == StorageCheckpoint.format, let position = reader.integer(UInt64.self),
-            let directory = reader.integer(UInt64.self), let seed = reader.integer(UInt64.self),
-            let partitions = reader.integer(UInt32.self), reader.integer(UInt32.self) != nil, reader.isAtEnd
+        guard reader.readInteger(UInt8.self) == StorageCheckpoint.format,
+            let position = reader.readInteger(UInt64.self),
+            let directoryID = reader.readInteger(UInt64.self), let digestSeed = reader.readInteger(UInt64.self),
+            let partitionCount = reader.readInteger(UInt32.self), reader.readInteger(UInt32.self) != nil, reader.isAtEnd
         else { return nil }
-        self.init(position: position, directory: directory, seed: seed, partitions: Int(partitions))
+        self.init(
+            position: position, directoryID: directoryID, digestSeed: digestSeed, partitionCount: Int(partitionCount))
     }
 }
 
@@ -58,14 +60,14 @@ enum DigestCodec {
 
     static func encode(_ digest: PartitionDigest?, newest: Version? = nil) -> [UInt8] {
         let sums: [UInt64] = (digest ?? PartitionDigest()).buckets
-        return FixedWriter.bytes(2 + 8 * sums.count + (newest == nil ? 0 : 20)) { writer in
-            writer.integer(format)
-            writer.integer(UInt8(digest == nil ? 0 : 1))
-            for sum in sums { writer.integer(sum) }
+        return FixedWriter.makeBytes(2 + 8 * sums.count + (newest == nil ? 0 : 20)) { writer in
+            writer.writeInteger(format)
+            writer.writeInteger(UInt8(digest == nil ? 0 : 1))
+            for sum in sums { writer.writeInteger(sum) }
             if let newest {
-                writer.integer(newest.ballot.counter)
-                writer.integer(newest.ballot.node.rawValue)
-                writer.integer(newest.sequence)
+                writer.writeInteger(newest.ballot.counter)
+                writer.writeInteger(newest.ballot.node.rawValue)
+                writer.writeInteger(newest.sequence)
             }
         }
     }
@@ -76,20 +78,20 @@ enum DigestCodec {
     }
 
     /// Decodes the highest version ever stored in the partition. Returns `nil` if it is not recorded.
-    static func newest(_ bytes: UnsafeRawBufferPointer) -> Version? { decodeAll(bytes)?.newest }
+    static func decodeHighestVersion(_ bytes: UnsafeRawBufferPointer) -> Version? { decodeAll(bytes)?.newest }
 
     private static func decodeAll(_ bytes: UnsafeRawBufferPointer) -> (digest: PartitionDigest?, newest: Version?)? {
         var reader = ByteReader(bytes)
-        guard reader.integer(UInt8.self) == format, let matches = reader.integer(UInt8.self) else { return nil }
+        guard reader.readInteger(UInt8.self) == format, let matches = reader.readInteger(UInt8.self) else { return nil }
         var sums: [UInt64] = []
         for _ in 0..<PartitionDigest.bucketCount {
-            guard let sum = reader.integer(UInt64.self) else { return nil }
+            guard let sum = reader.readInteger(UInt64.self) else { return nil }
             sums.append(sum)
         }
         var newest: Version?
         if !reader.isAtEnd {
-            guard let counter = reader.integer(UInt64.self), let node = reader.integer(UInt32.self),
-                let sequence = reader.integer(UInt64.self)
+            guard let counter = reader.readInteger(UInt64.self), let node = reader.readInteger(UInt32.self),
+                let sequence = reader.readInteger(UInt64.self)
             else { return nil }
             newest = Version(ballot: Ballot(counter: counter, node: NodeID(node)), sequence: sequence)
         }

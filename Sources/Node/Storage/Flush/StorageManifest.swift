@@ -13,14 +13,15 @@ struct StorageManifest: Sendable {
     static let name = "storage_manifest"
     private static let format: UInt8 = 1
 
+    /// The checksums of one partition. A checksum is 0 if the partition has no state or no transaction record.
     struct Entry: Hashable, Sendable {
-        var total: UInt64 = 0
-        var state: UInt32 = 0
-        var register: UInt32 = 0
+        var digestSum: UInt64 = 0
+        var stateChecksum: UInt32 = 0
+        var registerChecksum: UInt32 = 0
 
-        /// The value of `register` for a transaction record that could not be read. It cannot be mistaken for the
-        /// checksum of a version, which is always odd.
-        static let corruptRegister: UInt32 = 2
+        /// The result of `registerChecksum` for a transaction record that could not be read. It cannot be mistaken for
+        /// the checksum of a version, which is always odd.
+        static let unreadableRegisterChecksum: UInt32 = 2
     }
 
     private(set) var position: UInt64 = 0
@@ -28,7 +29,7 @@ struct StorageManifest: Sendable {
     private(set) var entries: [Entry]
 
     init(_ view: StorageView) {
-        seed = view.seed
+        seed = view.digestSeed
         entries = view.states.indices.map { Self.entry(of: $0, in: view) }
     }
 
@@ -38,30 +39,30 @@ struct StorageManifest: Sendable {
     }
 
     static func entry(of partition: Int, in view: StorageView) -> Entry {
-        var entry = Entry(total: view.digests[partition].total)
+        var entry = Entry(digestSum: view.digests[partition].bucketSum)
         if view.states[partition] != .empty {
-            entry.state = CRC32C.checksum(PartitionStateCodec.encode(view.states[partition])) | 1
+            entry.stateChecksum = CRC32C.checksum(PartitionStateCodec.encode(view.states[partition])) | 1
         }
         do {
             if let version = try view.register(of: PartitionID(UInt16(partition)))?.version {
-                entry.register = CRC32C.checksum(Array(version.description.utf8)) | 1
+                entry.registerChecksum = CRC32C.checksum(Array(version.description.utf8)) | 1
             }
         } catch {
-            entry.register = Entry.corruptRegister
+            entry.registerChecksum = Entry.unreadableRegisterChecksum
         }
         return entry
     }
 
     var bytes: [UInt8] {
         var writer = ByteWriter()
-        writer.integer(Self.format)
-        writer.integer(position)
-        writer.integer(seed)
+        writer.writeInteger(Self.format)
+        writer.writeInteger(position)
+        writer.writeInteger(seed)
         for (partition, entry) in entries.enumerated() where entry != Entry() {
-            writer.integer(UInt16(partition))
-            writer.integer(entry.total)
-            writer.integer(entry.state)
-            writer.integer(entry.register)
+            writer.writeInteger(UInt16(partition))
+            writer.writeInteger(entry.digestSum)
+            writer.writeInteger(entry.stateChecksum)
+            writer.writeInteger(entry.registerChecksum)
         }
         return writer.bytes
     }
@@ -69,30 +70,30 @@ struct StorageManifest: Sendable {
     /// Decodes a manifest. Returns `nil` if the bytes are not a manifest for this many partitions.
     init?(_ bytes: UnsafeRawBufferPointer, partitions: Int) {
         var reader = ByteReader(bytes)
-        guard reader.integer(UInt8.self) == Self.format, let position = reader.integer(UInt64.self),
-            let seed = reader.integer(UInt64.self)
+        guard reader.readInteger(UInt8.self) == Self.format, let position = reader.readInteger(UInt64.self),
+            let seed = reader.readInteger(UInt64.self)
         else { return nil }
         self.position = position
         self.seed = seed
         entries = [Entry](repeating: Entry(), count: partitions)
         while !reader.isAtEnd {
-            guard let partition = reader.integer(UInt16.self), Int(partition) < partitions,
-                let total = reader.integer(UInt64.self), let state = reader.integer(UInt32.self),
-                let register = reader.integer(UInt32.self)
+            guard let partition = reader.readInteger(UInt16.self), Int(partition) < partitions,
+                let total = reader.readInteger(UInt64.self), let state = reader.readInteger(UInt32.self),
+                let register = reader.readInteger(UInt32.self)
             else { return nil }
-            entries[Int(partition)] = Entry(total: total, state: state, register: register)
+            entries[Int(partition)] = Entry(digestSum: total, stateChecksum: state, registerChecksum: register)
         }
     }
 }
 
 extension PartitionDigest {
-    var total: UInt64 { buckets.reduce(0, &+) }
+    var bucketSum: UInt64 { buckets.reduce(0, &+) }
 
     /// Returns a digest whose buckets add up to the given total, and that differs from this digest in every bucket. The
     /// result stands for a loss of records in an unknown bucket.
-    func disagreeing(total wanted: UInt64) -> PartitionDigest {
+    func differingInEveryBucket(sum targetSum: UInt64) -> PartitionDigest {
         var sums = buckets.map { $0 &+ 1 }
-        sums[0] &+= wanted &- sums.reduce(0, &+)
+        sums[0] &+= targetSum &- sums.reduce(0, &+)
         return PartitionDigest(buckets: sums) ?? self
     }
 }

@@ -10,52 +10,57 @@ package struct UnappliedWrites {
     /// The minimum size of a tracked transaction record. Ignoring smaller records keeps this work off the common path.
     private let minimumBytes: Int
 
-    private struct Listed {
+    private struct PendingValues {
         let leader: NodeID
-        var lengths: [Version: Int]
+        var lengthsByVersion: [Version: Int]
         var bytes: Int
     }
 
-    private var partitions: [PartitionID: Listed] = [:]
+    private var pendingByPartition: [PartitionID: PendingValues] = [:]
 
-    init(minimumBytes: Int = Reserves.standardUnit) { self.minimumBytes = minimumBytes }
+    init(minimumBytes: Int = Reserves.defaultUnitBytes) { self.minimumBytes = minimumBytes }
 
     package func contains(_ version: Version, in partition: PartitionID) -> Bool {
-        partitions[partition]?.lengths[version] != nil
+        pendingByPartition[partition]?.lengthsByVersion[version] != nil
     }
 
     /// The total size of the values in the partitions that `isIncluded` selects. The closure receives each partition
     /// and the leader that wrote its transaction record.
     package func bytes(where isIncluded: (PartitionID, NodeID) -> Bool) -> Int {
-        partitions.reduce(0) { $0 + (isIncluded($1.key, $1.value.leader) ? $1.value.bytes : 0) }
+        pendingByPartition.reduce(0) { $0 + (isIncluded($1.key, $1.value.leader) ? $1.value.bytes : 0) }
     }
 
     /// Tracks the values of a transaction record that has just been saved.
     /// - Parameters:
     ///   - length: the size of the transaction record in the journal.
-    ///   - newest: the highest version that the partition has stored.
-    mutating func noteSaved(_ register: Register, length: Int, in partition: PartitionID, newest: Version) {
+    ///   - highestVersion: the highest version that the partition has stored.
+    mutating func track(_ register: Register, length: Int, in partition: PartitionID, highestVersion: Version) {
         guard length >= minimumBytes else { return forget(partition) }
-        var listed: Listed = Listed(leader: register.version.ballot.node, lengths: [:], bytes: 0)
+        var pending: PendingValues = PendingValues(
+            leader: register.version.ballot.node, lengthsByVersion: [:], bytes: 0)
         for write in register.entries.lazy.flatMap(\.writes) {
             // The transaction record lists a transaction until all its writes are committed, so some of those writes
             // may be stored already.
             let version: Version = write.record.version
-            guard let value = write.record.value, version > newest || contains(version, in: partition) else { continue }
-            listed.lengths[version] = value.count
-            listed.bytes += value.count
+            guard let value = write.record.value, version > highestVersion || contains(version, in: partition) else {
+                continue
+            }
+            pending.lengthsByVersion[version] = value.count
+            pending.bytes += value.count
         }
-        partitions[partition] = listed
+        pendingByPartition[partition] = pending
     }
 
-    mutating func noteStored(_ version: Version, in partition: PartitionID) {
-        guard !partitions.isEmpty, let length = partitions[partition]?.lengths.removeValue(forKey: version) else {
+    mutating func markStored(_ version: Version, in partition: PartitionID) {
+        guard !pendingByPartition.isEmpty,
+            let length = pendingByPartition[partition]?.lengthsByVersion.removeValue(forKey: version)
+        else {
             return
         }
-        partitions[partition]?.bytes -= length
+        pendingByPartition[partition]?.bytes -= length
     }
 
     mutating func forget(_ partition: PartitionID) {
-        if !partitions.isEmpty { partitions[partition] = nil }
+        if !pendingByPartition.isEmpty { pendingByPartition[partition] = nil }
     }
 }

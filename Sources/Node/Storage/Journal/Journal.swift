@@ -12,22 +12,22 @@ import KVProtocols
 /// the result of a crash.
 final class Journal {
     /// The maximum number of buffers in one write; Linux accepts 1,024.
-    private static let framesPerWrite = 512
+    private static let maxFramesPerWrite = 512
     /// The maximum number of files kept for reuse.
-    private static let spareLimit = 2
+    private static let maxSpareCount = 2
     /// The number of bytes that `fillAheadWithZeros` fills at a time.
     private static let zeroFillBytes = 1 << 20
     /// The maximum length of a write after which `fillAheadWithZeros` writes zeros. For a longer write, the extra cost
     /// of the sync is small compared with writing its bytes.
-    private static let shortWrite = 64 << 10
+    private static let maxZeroFilledWriteBytes = 64 << 10
     private static let zeros = [UInt8](repeating: 0, count: zeroFillBytes / 4)
 
     private let files: JournalDirectory
-    private let directory: UInt64
+    private let directoryID: UInt64
     private let segmentBytes: Int
     /// The size of the smaller segment that is used if the disk has no space for a full-size segment. A frame that
     /// needs more gets a larger segment.
-    private let shortSegment: Int
+    private let smallSegmentBytes: Int
     /// The segments, in ascending order. New frames are appended to the last segment.
     private var segments: [JournalSegment]
     private var spares: [JournalSpare]
@@ -40,16 +40,16 @@ final class Journal {
     /// The total size of the entries that this instance has made durable.
     private(set) var entryBytes: Int = 0
     /// The position up to which every entry is on disk.
-    private(set) var durable: UInt64
-    private(set) var syncs: UInt64 = 0
+    private(set) var durablePosition: UInt64
+    private(set) var syncCount: UInt64 = 0
     /// The duration of the latest sync.
-    private(set) var syncNanoseconds: UInt64 = 0
+    private(set) var lastSyncNanoseconds: UInt64 = 0
     private let clock: NodeClock
     /// Whether the last segment was written by an earlier process, and its unused space has not been freed.
     private var hasUnusedTail = true
     /// The amount of free disk space at which creating a spare file is retried; `nil` unless a spare file did not fit
     /// on the disk.
-    private var retrySparesAt: UInt64?
+    private var retrySparesAtFreeBytes: UInt64?
 
     /// Takes the result of `JournalRecovery` and starts a new segment after the recovered ones, so that the remains of
     /// a torn write can never be mistaken for a frame.
@@ -57,29 +57,29 @@ final class Journal {
     /// - Throws: `.full`, or any other error that prevents a new segment.
     init(
         _ recovered: JournalRecovery, segmentBytes: Int,
-        reserveLengths: ClosedRange<Int> = Reserves.largest.journalLengths(volume: 0),
-        unit: Int = Reserves.standardUnit,
+        reserveLengths: ClosedRange<Int> = Reserves.maximum.journalLengths(volume: 0),
+        unit: Int = Reserves.defaultUnitBytes,
         clock: NodeClock = .system, freeBallast: () -> Bool = { false }
     ) throws(StorageError) {
         files = recovered.files
-        directory = recovered.directory
+        directoryID = recovered.directoryID
         self.clock = clock
         self.segmentBytes = max(segmentBytes, SegmentHeader.length * 2)
-        shortSegment = max(unit / 2, SegmentHeader.length + unit / 4)
+        smallSegmentBytes = max(unit / 2, SegmentHeader.length + unit / 4)
         segments = recovered.segments
         spares = recovered.spares
         reserve = try JournalReserve(files, lengths: reserveLengths)
-        durable = recovered.lastPosition
+        durablePosition = recovered.lastPosition
         var (isStarted, isFirstAttempt) = (false, true)
         var mayUseReserve: Bool = false
         while !isStarted {
             do throws(StorageError) {
-                try startSegment(number: recovered.nextNumber, capacity: 0, mayUseReserve: mayUseReserve)
+                try startSegment(number: recovered.nextSegmentNumber, capacity: 0, mayUseReserve: mayUseReserve)
                 isStarted = true
             } catch {
                 guard error.code == .full else { throw error }
                 // Retry once before using the ballast, because the first attempt may itself have freed space; see
-                // `findFile`.
+                // `acquireSegmentFile`.
                 if exchange(&isFirstAttempt, with: false) || freeBallast() { continue }
                 guard !exchange(&mayUseReserve, with: true) else { throw error }
             }
@@ -90,38 +90,39 @@ final class Journal {
     /// The file's space is allocated again before the file is reused.
     private func freeUnusedTail() -> Int {
         guard exchange(&hasUnusedTail, with: false), let last = segments.last else { return 0 }
-        return last.file.free(from: last.end) ? last.file.length - last.end : 0
+        return last.file.punchHole(from: last.endOffset) ? last.file.length - last.endOffset : 0
     }
 
     var segmentCount: Int { segments.count }
-    var bytes: UInt64 { segments.reduce(0) { $0 + UInt64($1.file.length) } }
+    var totalSegmentBytes: UInt64 { segments.reduce(0) { $0 + UInt64($1.file.length) } }
 
     /// The space that `removeSpares` would free.
-    var spareBytes: UInt64 { UInt64(spares.count * segmentBytes + (reserve.isPresent ? reserve.length : 0)) }
+    var spareBytes: UInt64 { UInt64(spares.count * segmentBytes + (reserve.exists ? reserve.length : 0)) }
 
     /// The size of the file that the next `addSpares` would create; 0 if it would create none.
     var missingSpareBytes: Int {
-        guard retrySparesAt == nil else { return 0 }
-        return lacksSpare ? segmentBytes : reserve.needsFile ? reserve.wantedLength : 0
+        guard retrySparesAtFreeBytes == nil else { return 0 }
+        return lacksSpare ? segmentBytes : reserve.needsFile ? reserve.targetLength : 0
     }
 
     /// The maximum number of bytes of values that the reserve can hold. The rest of the reserve is kept for deletes.
     var reserveCapacity: Int { reserve.length - reserve.deleteBytes }
 
     /// The number of bytes by which the reserve is shorter than it should be.
-    var missingReserveBytes: Int { reserve.wantedLength - (reserve.isPresent || isInReserve ? reserve.length : 0) }
+    var missingReserveBytes: Int { reserve.targetLength - (reserve.exists || isInReserve ? reserve.length : 0) }
 
     private var lacksSpare: Bool { segments.count + spares.count < 2 }
 
     /// The length of the longest frame that needs neither the reserve nor newly allocated disk space.
-    var allocatedSpace: Int {
-        spares.contains(where: \.isAllocated) ? segmentBytes - SegmentHeader.length : isInReserve ? 0 : capacity
+    var preallocatedBytes: Int {
+        spares.contains(where: \.isAllocated)
+            ? segmentBytes - SegmentHeader.length : isInReserve ? 0 : remainingSegmentBytes
     }
 
     /// How many more bytes of values the reserve can hold; `nil` if the journal has no reserve.
-    var reserveSpace: Int? {
-        if reserve.isPresent { return reserve.length - SegmentHeader.length - reserve.deleteBytes }
-        return isInReserve ? max(capacity - reserve.deleteBytes, 0) : nil
+    var remainingReserveBytes: Int? {
+        if reserve.exists { return reserve.length - SegmentHeader.length - reserve.deleteBytes }
+        return isInReserve ? max(remainingSegmentBytes - reserve.deleteBytes, 0) : nil
     }
 
     /// Writes the frames in order and syncs, with one write and one sync if they fit into the segment. Removes durable
@@ -131,35 +132,35 @@ final class Journal {
     func write(
         _ frames: inout ArraySlice<JournalFrame>, done: (ArraySlice<JournalFrame>) -> Void
     ) throws(StorageError) {
-        for frame in frames { reserve.noteFrame(length: frame.count) }
+        for frame in frames { reserve.growIfNeeded(forFrameLength: frame.byteCount) }
         while let first = frames.first {
-            if capacity < first.paddedLength {
+            if remainingSegmentBytes < first.paddedLength {
                 try startSegment(number: nextNumber, capacity: first.paddedLength, mayUseReserve: true)
             }
             let active = segments.count - 1
             let salt = segments[active].header.salt
             var parts: [UnsafeRawBufferPointer] = []
-            parts.reserveCapacity(min(frames.count, Journal.framesPerWrite))
+            parts.reserveCapacity(min(frames.count, Journal.maxFramesPerWrite))
             var length = 0
-            for frame in frames.prefix(Journal.framesPerWrite) {
-                guard length + frame.paddedLength <= capacity else { break }
-                parts.append(frame.seal(salt: salt, durable: durable))
+            for frame in frames.prefix(Journal.maxFramesPerWrite) {
+                guard length + frame.paddedLength <= remainingSegmentBytes else { break }
+                parts.append(frame.seal(salt: salt, durable: durablePosition))
                 length += frame.paddedLength
             }
             let group = frames.prefix(parts.count)
             hasUnfinishedWrite = true
-            try segments[active].file.write(parts, at: segments[active].end)
+            try segments[active].file.write(parts, at: segments[active].endOffset)
             try Journal.fillAheadWithZeros(of: length, in: &segments[active])
-            let began = clock.monotonicNanoseconds()
+            let syncStartedAt = clock.monotonicNanoseconds()
             try Journal.sync(segments[active].file)
-            syncs += 1
-            syncNanoseconds = clock.monotonicNanoseconds() &- began
-            segments[active].end += length
+            syncCount += 1
+            lastSyncNanoseconds = clock.monotonicNanoseconds() &- syncStartedAt
+            segments[active].endOffset += length
             hasUnfinishedWrite = false
-            for frame in group { entryBytes += frame.count - JournalFrame.headerLength }
+            for frame in group { entryBytes += frame.byteCount - JournalFrame.headerLength }
             frames = frames.dropFirst(parts.count)
-            if let last = group.last { durable = last.lastPosition }
-            segments[active].lastPosition = durable
+            if let last = group.last { durablePosition = last.lastPosition }
+            segments[active].lastPosition = durablePosition
             done(group)
         }
     }
@@ -168,21 +169,21 @@ final class Journal {
     /// end. The first write into preallocated space changes the file system's metadata, and a sync that includes such a
     /// change takes twice as long. Zeros are never a valid frame, whichever part of them survives a crash.
     private static func fillAheadWithZeros(of length: Int, in segment: inout JournalSegment) throws(StorageError) {
-        let end = segment.end + length
-        guard end > segment.written else { return }
-        segment.written = end
-        guard length <= shortWrite else { return }
-        let goal = min(end + zeroFillBytes, segment.file.length)
-        while segment.written < goal {
-            let count = min(zeros.count, goal - segment.written)
-            try segment.file.write(count == zeros.count ? zeros : Array(zeros.prefix(count)), at: segment.written)
-            segment.written += count
+        let end = segment.endOffset + length
+        guard end > segment.writtenLength else { return }
+        segment.writtenLength = end
+        guard length <= maxZeroFilledWriteBytes else { return }
+        let fillEnd = min(end + zeroFillBytes, segment.file.length)
+        while segment.writtenLength < fillEnd {
+            let count = min(zeros.count, fillEnd - segment.writtenLength)
+            try segment.file.write(count == zeros.count ? zeros : Array(zeros.prefix(count)), at: segment.writtenLength)
+            segment.writtenLength += count
         }
     }
 
     /// Releases the segments whose entries are in the backend, except the current segment. O(segments released).
     func release(upTo position: UInt64) throws(StorageError) {
-        if isInReserve, !hasUnfinishedWrite, position >= durable, spares.contains(where: \.isAllocated) {
+        if isInReserve, !hasUnfinishedWrite, position >= durablePosition, spares.contains(where: \.isAllocated) {
             try leaveReserve()
         }
         var count = 0
@@ -226,23 +227,23 @@ final class Journal {
         } catch  where error.code == .readOnly || error.code == .full {
             // Postpone further attempts, because under a quota each attempt could briefly take the space that other
             // writes need. The next segment is allocated on demand, and that allocation reports a full disk.
-            retrySparesAt = freeBytes.map { $0 + UInt64(missingSpareBytes) } ?? .max
+            retrySparesAtFreeBytes = freeBytes.map { $0 + UInt64(missingSpareBytes) } ?? .max
         }
     }
 
     /// Forgets the spare files that have been deleted, so that `addSpares` creates them again. Also allows a postponed
     /// `addSpares` to try again if the disk now has enough space.
     func checkSpares() {
-        if let needed = retrySparesAt, freeBytes ?? 0 >= needed { retrySparesAt = nil }
+        if let needed = retrySparesAtFreeBytes, freeBytes ?? 0 >= needed { retrySparesAtFreeBytes = nil }
         // A directory that cannot be listed now, for lack of file descriptors for example, is checked the next time.
         guard let names = try? files.names() else { return }
         spares.removeAll { !names.contains($0.name) }
-        reserve.check(against: names)
+        reserve.updateExistence(from: names)
     }
 
     /// Deletes the spare files and the reserve, to free their disk space.
     func removeSpares() throws(StorageError) {
-        retrySparesAt = nil
+        retrySparesAtFreeBytes = nil
         do {
             while let spare = spares.last {
                 try files.removeUnused(spare.name)
@@ -257,24 +258,25 @@ final class Journal {
     private func recycle(_ segment: JournalSegment) throws(StorageError) {
         // Prefer to keep the file as the reserve, unless it has the length of a normal segment and there is no spare
         // yet. A segment from an earlier process may have holes, so it cannot become the reserve.
-        if segment.written > 0, segment.file.length != segmentBytes || !spares.isEmpty,
-            try reserve.keep(segment.header.name, length: segment.file.length)
+        if segment.writtenLength > 0, segment.file.length != segmentBytes || !spares.isEmpty,
+            try reserve.adopt(segment.header.name, length: segment.file.length)
         {
             return
         }
-        guard spares.count < Journal.spareLimit, segment.file.length == segmentBytes else {
+        guard spares.count < Journal.maxSpareCount, segment.file.length == segmentBytes else {
             return try files.remove(segment.header.name)
         }
         let spare = Journal.spareName(segment.header.number)
         try files.rename(segment.header.name, to: spare)
-        spares.append(JournalSpare(name: spare, written: segment.written, isAllocated: segment.written > 0))
+        spares.append(
+            JournalSpare(name: spare, writtenLength: segment.writtenLength, isAllocated: segment.writtenLength > 0))
     }
 
     /// Replaces all segments with one empty segment if the backend has every entry, so that the next start reads only
     /// that segment's header. Nothing may be written afterwards.
     /// - Parameter applied: the position up to which the backend has every entry.
-    func empty(applied: UInt64) throws(StorageError) {
-        guard applied == durable, let active = segments.last else { return }
+    func truncateForCleanStop(applied: UInt64) throws(StorageError) {
+        guard applied == durablePosition, let active = segments.last else { return }
         try startSegment(number: active.header.number + 1, capacity: 0, isEmpty: true)
         try release(upTo: applied)
     }
@@ -284,7 +286,7 @@ final class Journal {
     }
 
     /// Returns the error for a corrupt journal, which explains the danger and the remedy.
-    static func corruption(_ what: String, path: String = "") -> StorageError {
+    static func corruptionError(_ what: String, path: String = "") -> StorageError {
         StorageError(
             .damaged,
             """
@@ -295,12 +297,12 @@ final class Journal {
     static func spareName(_ number: UInt64) -> String { "spare-\(hexadecimal(number))" }
 
     /// The disk's free space; `nil` if the disk does not report it.
-    private var freeBytes: UInt64? { (try? files.disk.space(in: files.path)).map { min($0.bytes, 1 << 62) } }
+    private var freeBytes: UInt64? { (try? files.disk.space(in: files.path)).map { min($0.freeBytes, 1 << 62) } }
 
     private var nextNumber: UInt64 { segments[segments.count - 1].header.number + 1 }
 
-    private var capacity: Int {
-        segments.last.map { $0.file.length - $0.end } ?? 0
+    private var remainingSegmentBytes: Int {
+        segments.last.map { $0.file.length - $0.endOffset } ?? 0
     }
 
     /// Syncs a file. A failed sync poisons the journal, because the kernel may have marked the pages clean, so that a
@@ -321,11 +323,11 @@ final class Journal {
     /// Returns the file for a new segment, with space for a frame of `capacity` bytes. If the disk has no space for a
     /// full-size segment, returns the reserve or else a smaller file. A smaller file only has to last until the backend
     /// has the entries of the other segments, which can then be recycled.
-    private func findFile(number: UInt64, capacity: Int, mayUseReserve: Bool) throws(StorageError) -> (
+    private func acquireSegmentFile(number: UInt64, capacity: Int, mayUseReserve: Bool) throws(StorageError) -> (
         JournalSpare, any StorageFile
     ) {
         let minimumLength: Int = SegmentHeader.length + capacity
-        if minimumLength <= segmentBytes, let kept = try takeSpare() { return kept }
+        if minimumLength <= segmentBytes, let spare = try takeSpare() { return spare }
         let new: JournalSpare = JournalSpare(name: Journal.spareName(number))
         do throws(StorageError) {
             return (new, try files.create(new.name, length: max(segmentBytes, minimumLength)))
@@ -333,13 +335,15 @@ final class Journal {
             if mayUseReserve, minimumLength <= reserve.length, let taken = try reserve.take() { return taken }
             // Free the unused tail of the previous segment, and allocate that space again immediately, before the
             // backend can take it. The tail may be the part of the reserve that is kept for deletes. Subtracting
-            // `shortSegment` leaves a margin for partly used blocks.
-            if case let rest = freeUnusedTail() - shortSegment, rest > max(shortSegment, minimumLength) {
-                return (new, try files.create(new.name, length: rest))
+            // `smallSegmentBytes` leaves a margin for partly used blocks.
+            if case let tailBytes = freeUnusedTail() - smallSegmentBytes,
+                tailBytes > max(smallSegmentBytes, minimumLength)
+            {
+                return (new, try files.create(new.name, length: tailBytes))
             }
-            let short: Int = max(shortSegment, minimumLength)
-            guard short < segmentBytes else { throw error }
-            return (new, try files.create(new.name, length: short))
+            let smallLength: Int = max(smallSegmentBytes, minimumLength)
+            guard smallLength < segmentBytes else { throw error }
+            return (new, try files.create(new.name, length: smallLength))
         }
     }
 
@@ -349,7 +353,7 @@ final class Journal {
         while let spare = spares.popLast() {
             guard let file = try files.openUnused(spare.name) else { continue }
             do throws(StorageError) {
-                if !spare.isAllocated { try file.reserve() }
+                if !spare.isAllocated { try file.reserveSpace() }
                 return (spare, file)
             } catch {
                 file.close()
@@ -364,11 +368,12 @@ final class Journal {
     private func startSegment(number: UInt64, capacity: Int, isEmpty: Bool = false, mayUseReserve: Bool = false)
         throws(StorageError)
     {
-        let (hadReserve, hadUnusedTail) = (reserve.isPresent, hasUnusedTail)
-        let (spare, file) = try findFile(number: number, capacity: capacity, mayUseReserve: mayUseReserve)
-        let isReserve: Bool = hadReserve && !reserve.isPresent
+        let (hadReserve, hadUnusedTail) = (reserve.exists, hasUnusedTail)
+        let (spare, file) = try acquireSegmentFile(number: number, capacity: capacity, mayUseReserve: mayUseReserve)
+        let isReserve: Bool = hadReserve && !reserve.exists
         let header = SegmentHeader(
-            directory: directory, number: number, firstPosition: durable + 1, length: file.length, isEmpty: isEmpty)
+            directoryID: directoryID, number: number, firstPosition: durablePosition + 1, fileLength: file.length,
+            isEmpty: isEmpty)
         do {
             try file.write(header.bytes, at: 0)
             try Journal.sync(file)
@@ -377,7 +382,7 @@ final class Journal {
             // The file does not have a segment's name yet, so the segment has not started, and a retry after a full
             // disk is safe.
             file.close()
-            if isReserve, try reserve.keep(spare.name, length: file.length) { throw error }
+            if isReserve, try reserve.adopt(spare.name, length: file.length) { throw error }
             if file.length == segmentBytes { spares.append(spare) } else { try files.remove(spare.name) }
             throw error
         }
@@ -394,7 +399,7 @@ final class Journal {
         hasUnusedTail = false
         segments.append(
             JournalSegment(
-                header: header, file: file, lastPosition: header.firstPosition - 1, end: SegmentHeader.length,
-                written: spare.written))
+                header: header, file: file, lastPosition: header.firstPosition - 1, endOffset: SegmentHeader.length,
+                writtenLength: spare.writtenLength))
     }
 }

@@ -5,7 +5,7 @@ struct JournalDirectory: Sendable {
     let disk: any StorageDisk
     let path: String
 
-    func names() throws(StorageError) -> [String] { try disk.names(in: path) }
+    func names() throws(StorageError) -> [String] { try disk.entryNames(in: path) }
 
     func open(_ name: String) throws(StorageError) -> any StorageFile { try disk.open("\(path)/\(name)") }
 

@@ -27,36 +27,36 @@ enum JournalEntry {
         static let wipe: UInt8 = 4
         static let node: UInt8 = 5
         static let register: UInt8 = 6
-        static let absent = UInt32.max
+        static let noValueLength = UInt32.max
     }
 
     /// Reads the next entry of a frame's payload; `nil` if the bytes are not a valid entry.
     init?(_ reader: inout ByteReader) {
-        guard let kind = reader.integer(UInt8.self) else { return nil }
+        guard let kind = reader.readInteger(UInt8.self) else { return nil }
         if kind == Kind.node {
-            guard let entry = JournalEntry.node(&reader) else { return nil }
+            guard let entry = JournalEntry.decodeNodeMetadata(&reader) else { return nil }
             self = entry
             return
         }
-        guard let partition = reader.integer(UInt16.self).map({ PartitionID($0) }) else { return nil }
+        guard let partition = reader.readInteger(UInt16.self).map({ PartitionID($0) }) else { return nil }
         switch kind {
         case Kind.put:
-            guard let key = JournalEntry.key(&reader), let bytes = reader.bytes(RecordHeader.length),
-                let header = RecordHeader(bytes), let value = reader.bytes(header.valueLength)
+            guard let key = JournalEntry.decodeKey(&reader), let bytes = reader.readBytes(RecordHeader.length),
+                let header = RecordHeader(bytes), let value = reader.readBytes(header.valueLength)
             else { return nil }
             self = .put(partition, key, header.record(value: Array(value)))
         case Kind.purge:
-            guard let key = JournalEntry.key(&reader) else { return nil }
+            guard let key = JournalEntry.decodeKey(&reader) else { return nil }
             self = .purge(partition, key)
         case Kind.state:
-            guard let length = reader.integer(UInt32.self), let bytes = reader.bytes(Int(length)),
+            guard let length = reader.readInteger(UInt32.self), let bytes = reader.readBytes(Int(length)),
                 let state = PartitionStateCodec.decode(bytes)
             else { return nil }
             self = .state(partition, state)
         case Kind.wipe:
             self = .wipe(partition)
         case Kind.register:
-            guard let length = reader.integer(UInt32.self), let bytes = reader.bytes(Int(length)),
+            guard let length = reader.readInteger(UInt32.self), let bytes = reader.readBytes(Int(length)),
                 let register = RegisterCodec.decode(bytes)
             else { return nil }
             self = .register(partition, register)
@@ -75,20 +75,20 @@ enum JournalEntry {
         }
     }
 
-    private static func key(_ reader: inout ByteReader) -> Key? {
-        guard let length = reader.integer(UInt16.self), (1...Key.maximumLength).contains(Int(length)),
-            let bytes = reader.bytes(Int(length))
+    private static func decodeKey(_ reader: inout ByteReader) -> Key? {
+        guard let length = reader.readInteger(UInt16.self), (1...Key.maximumLength).contains(Int(length)),
+            let bytes = reader.readBytes(Int(length))
         else { return nil }
         return Key(unchecked: Array(bytes))
     }
 
-    private static func node(_ reader: inout ByteReader) -> JournalEntry? {
-        guard let nameLength = reader.integer(UInt8.self), let name = reader.bytes(Int(nameLength)),
-            let length = reader.integer(UInt32.self)
+    private static func decodeNodeMetadata(_ reader: inout ByteReader) -> JournalEntry? {
+        guard let nameLength = reader.readInteger(UInt8.self), let name = reader.readBytes(Int(nameLength)),
+            let length = reader.readInteger(UInt32.self)
         else { return nil }
         let text = String(decoding: name, as: UTF8.self)
-        if length == Kind.absent { return .node(text, nil) }
-        guard let bytes = reader.bytes(Int(length)) else { return nil }
+        if length == Kind.noValueLength { return .node(text, nil) }
+        guard let bytes = reader.readBytes(Int(length)) else { return nil }
         return .node(text, Array(bytes))
     }
 }
@@ -99,12 +99,12 @@ extension JournalFrame {
         let valueLength = record.value?.count ?? 0
         let length = 5 + key.bytes.count + RecordHeader.length + valueLength
         FixedWriter.fill(appendEntry(length: length)) { writer in
-            writer.integer(JournalEntry.Kind.put)
-            writer.integer(partition.rawValue)
-            writer.integer(UInt16(key.bytes.count))
-            writer.bytes(key.bytes)
-            writer.header(RecordHeader(record))
-            if let value = record.value { writer.bytes(value) }
+            writer.writeInteger(JournalEntry.Kind.put)
+            writer.writeInteger(partition.rawValue)
+            writer.writeInteger(UInt16(key.bytes.count))
+            writer.writeBytes(key.bytes)
+            writer.writeHeader(RecordHeader(record))
+            if let value = record.value { writer.writeBytes(value) }
         }
         return length
     }
@@ -112,22 +112,22 @@ extension JournalFrame {
     func append(purge partition: PartitionID, _ key: Key) -> Int {
         let length = 5 + key.bytes.count
         FixedWriter.fill(appendEntry(length: length)) { writer in
-            writer.integer(JournalEntry.Kind.purge)
-            writer.integer(partition.rawValue)
-            writer.integer(UInt16(key.bytes.count))
-            writer.bytes(key.bytes)
+            writer.writeInteger(JournalEntry.Kind.purge)
+            writer.writeInteger(partition.rawValue)
+            writer.writeInteger(UInt16(key.bytes.count))
+            writer.writeBytes(key.bytes)
         }
         return length
     }
 
     func append(state: PartitionState, of partition: PartitionID) -> Int {
         let bytes: [UInt8] = PartitionStateCodec.encode(state)
-        return append(JournalEntry.Kind.state, partition, length: bytes.count) { $0.bytes(bytes) }
+        return append(JournalEntry.Kind.state, partition, length: bytes.count) { $0.writeBytes(bytes) }
     }
 
     func append(register: Register, of partition: PartitionID) -> Int {
-        append(JournalEntry.Kind.register, partition, length: RegisterCodec.length(of: register)) {
-            RegisterCodec.put(register, into: &$0)
+        append(JournalEntry.Kind.register, partition, length: RegisterCodec.encodedLength(of: register)) {
+            RegisterCodec.encode(register, into: &$0)
         }
     }
 
@@ -135,9 +135,9 @@ extension JournalFrame {
         -> Int
     {
         FixedWriter.fill(appendEntry(length: 7 + length)) { writer in
-            writer.integer(kind)
-            writer.integer(partition.rawValue)
-            writer.integer(UInt32(length))
+            writer.writeInteger(kind)
+            writer.writeInteger(partition.rawValue)
+            writer.writeInteger(UInt32(length))
             content(&writer)
         }
         return 7 + length
@@ -145,8 +145,8 @@ extension JournalFrame {
 
     func append(wipe partition: PartitionID) -> Int {
         FixedWriter.fill(appendEntry(length: 3)) { writer in
-            writer.integer(JournalEntry.Kind.wipe)
-            writer.integer(partition.rawValue)
+            writer.writeInteger(JournalEntry.Kind.wipe)
+            writer.writeInteger(partition.rawValue)
         }
         return 3
     }
@@ -155,11 +155,11 @@ extension JournalFrame {
         let nameBytes = Array(name.utf8)
         let length = 6 + nameBytes.count + (bytes?.count ?? 0)
         FixedWriter.fill(appendEntry(length: length)) { writer in
-            writer.integer(JournalEntry.Kind.node)
-            writer.integer(UInt8(nameBytes.count))
-            writer.bytes(nameBytes)
-            writer.integer(bytes.map { UInt32($0.count) } ?? JournalEntry.Kind.absent)
-            if let bytes { writer.bytes(bytes) }
+            writer.writeInteger(JournalEntry.Kind.node)
+            writer.writeInteger(UInt8(nameBytes.count))
+            writer.writeBytes(nameBytes)
+            writer.writeInteger(bytes.map { UInt32($0.count) } ?? JournalEntry.Kind.noValueLength)
+            if let bytes { writer.writeBytes(bytes) }
         }
         return length
     }

@@ -20,8 +20,8 @@ final class JournalFrame: @unchecked Sendable {
 
     private var memory: UnsafeMutableRawBufferPointer
     /// The number of used bytes, including the header but not the padding.
-    private(set) var count = JournalFrame.headerLength
-    private(set) var entries: UInt32 = 0
+    private(set) var byteCount = JournalFrame.headerLength
+    private(set) var entryCount: UInt32 = 0
     private(set) var firstPosition: UInt64
 
     init(firstPosition: UInt64, capacity: Int = 16 << 10) {
@@ -32,48 +32,48 @@ final class JournalFrame: @unchecked Sendable {
     deinit { memory.deallocate() }
 
     var capacity: Int { memory.count }
-    var isEmpty: Bool { entries == 0 }
-    var lastPosition: UInt64 { firstPosition + UInt64(entries) - 1 }
+    var isEmpty: Bool { entryCount == 0 }
+    var lastPosition: UInt64 { firstPosition + UInt64(entryCount) - 1 }
     /// The frame's size in a segment.
-    var paddedLength: Int { JournalFrame.padded(count) }
+    var paddedLength: Int { JournalFrame.padded(byteCount) }
 
     static func padded(_ count: Int) -> Int { (count + alignment - 1) & ~(alignment - 1) }
 
     /// Empties the frame for reuse, keeping its memory.
     func reset(firstPosition: UInt64) {
         self.firstPosition = firstPosition
-        count = JournalFrame.headerLength
-        entries = 0
+        byteCount = JournalFrame.headerLength
+        entryCount = 0
     }
 
     /// Returns the space for one more entry of `length` bytes, which the caller must fill immediately. Amortised
     /// O(length).
     func appendEntry(length: Int) -> UnsafeMutableRawBufferPointer {
-        let needed = JournalFrame.padded(count + length)
+        let needed = JournalFrame.padded(byteCount + length)
         if needed > memory.count {
             let larger = UnsafeMutableRawBufferPointer.allocate(byteCount: max(needed, memory.count * 2), alignment: 16)
-            larger.copyMemory(from: UnsafeRawBufferPointer(rebasing: memory[..<count]))
+            larger.copyMemory(from: UnsafeRawBufferPointer(rebasing: memory[..<byteCount]))
             memory.deallocate()
             memory = larger
         }
         defer {
-            count += length
-            entries += 1
+            byteCount += length
+            entryCount += 1
         }
-        return UnsafeMutableRawBufferPointer(rebasing: memory[count..<count + length])
+        return UnsafeMutableRawBufferPointer(rebasing: memory[byteCount..<byteCount + length])
     }
 
     /// Fills in the header for a segment with this salt, and returns the frame's bytes. May be repeated for another
     /// segment or durable position. The bytes stay valid until the frame changes.
     func seal(salt: UInt64, durable: UInt64) -> UnsafeRawBufferPointer {
-        for index in count..<paddedLength { memory[index] = 0 }
+        for index in byteCount..<paddedLength { memory[index] = 0 }
         memory.storeBytes(of: JournalFrame.magic.littleEndian, toByteOffset: 0, as: UInt32.self)
         memory.storeBytes(
-            of: UInt32(count - JournalFrame.headerLength).littleEndian, toByteOffset: 8, as: UInt32.self)
-        memory.storeBytes(of: entries.littleEndian, toByteOffset: 12, as: UInt32.self)
+            of: UInt32(byteCount - JournalFrame.headerLength).littleEndian, toByteOffset: 8, as: UInt32.self)
+        memory.storeBytes(of: entryCount.littleEndian, toByteOffset: 12, as: UInt32.self)
         memory.storeBytes(of: firstPosition.littleEndian, toByteOffset: 16, as: UInt64.self)
         memory.storeBytes(of: durable.littleEndian, toByteOffset: 24, as: UInt64.self)
-        let checksum = JournalFrame.checksum(UnsafeRawBufferPointer(rebasing: memory[8..<count]), salt: salt)
+        let checksum = JournalFrame.checksum(UnsafeRawBufferPointer(rebasing: memory[8..<byteCount]), salt: salt)
         memory.storeBytes(of: checksum.littleEndian, toByteOffset: 4, as: UInt32.self)
         return UnsafeRawBufferPointer(rebasing: memory[..<paddedLength])
     }
@@ -89,17 +89,19 @@ final class JournalFrame: @unchecked Sendable {
 /// A frame found in a segment.
 struct StoredFrame {
     var firstPosition: UInt64
-    var entries: UInt32
-    var durable: UInt64
+    var entryCount: UInt32
+    /// The position that was already durable when this frame was written.
+    var durablePosition: UInt64
     var payload: UnsafeRawBufferPointer
     /// The frame's length with header and padding.
     var length: Int
 
-    var lastPosition: UInt64 { firstPosition + UInt64(entries) - 1 }
+    var lastPosition: UInt64 { firstPosition + UInt64(entryCount) - 1 }
 
     /// Whether a frame that was written when `position` was already durable could start at `offset`. Checks only two
     /// header fields.
-    static func mayStart(_ segment: UnsafeRawBufferPointer, at offset: Int, durableFrom position: UInt64) -> Bool {
+    static func mayStart(_ segment: UnsafeRawBufferPointer, at offset: Int, minDurablePosition position: UInt64) -> Bool
+    {
         guard segment.count - offset >= JournalFrame.headerLength else { return false }
         guard
             UInt32(littleEndian: segment.loadUnaligned(fromByteOffset: offset, as: UInt32.self)) == JournalFrame.magic
@@ -111,17 +113,19 @@ struct StoredFrame {
     init?(_ segment: UnsafeRawBufferPointer, at offset: Int, salt: UInt64) {
         guard offset >= 0, segment.count - offset >= JournalFrame.headerLength else { return nil }
         var reader = ByteReader(UnsafeRawBufferPointer(rebasing: segment[offset...]))
-        guard reader.integer(UInt32.self) == JournalFrame.magic, let checksum = reader.integer(UInt32.self),
-            let payloadLength = reader.integer(UInt32.self), let entries = reader.integer(UInt32.self), entries > 0,
-            let first = reader.integer(UInt64.self), let durable = reader.integer(UInt64.self),
-            first > durable, first <= UInt64.max - UInt64(entries), let payload = reader.bytes(Int(payloadLength))
+        guard reader.readInteger(UInt32.self) == JournalFrame.magic, let checksum = reader.readInteger(UInt32.self),
+            let payloadLength = reader.readInteger(UInt32.self), let entryCount = reader.readInteger(UInt32.self),
+            entryCount > 0,
+            let first = reader.readInteger(UInt64.self), let durable = reader.readInteger(UInt64.self),
+            first > durable, first <= UInt64.max - UInt64(entryCount),
+            let payload = reader.readBytes(Int(payloadLength))
         else { return nil }
         let end = offset + JournalFrame.headerLength + Int(payloadLength)
         let covered = UnsafeRawBufferPointer(rebasing: segment[offset + 8..<end])
         guard JournalFrame.checksum(covered, salt: salt) == checksum else { return nil }
         self.firstPosition = first
-        self.entries = entries
-        self.durable = durable
+        self.entryCount = entryCount
+        self.durablePosition = durable
         self.payload = payload
         self.length = JournalFrame.padded(end - offset)
     }

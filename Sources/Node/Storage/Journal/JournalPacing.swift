@@ -9,42 +9,42 @@
 struct JournalPacing: Sendable {
     /// The maximum delay, in microseconds. A longer delay would collect no more entries, because clients have no
     /// further requests in progress.
-    static let longestWait = 1_500
+    static let maxDelayMicroseconds = 1_500
     /// The minimum number of entries that the last sync must have had for the next sync to be delayed. With that many,
     /// several clients may be waiting.
     static let minimumEntries: UInt64 = 4
-    /// The range of the submitting thread's utilization over which the delay grows from zero to `longestWait`.
+    /// The range of the submitting thread's utilization over which the delay grows from zero to `maxDelayMicroseconds`.
     static let utilizationRange = 0.55...0.75
     /// The interval between two measurements of the submitting thread's utilization, in nanoseconds.
-    static let interval: UInt64 = 100_000_000
+    static let measurementInterval: UInt64 = 100_000_000
 
-    private var entries: UInt64 = 0
-    private var occupied: UInt64 = 0
+    private var lastSyncEntryCount: UInt64 = 0
+    private var busyNanoseconds: UInt64 = 0
     private var measuredAt: UInt64 = 0
     /// The submitting thread's utilization: the fraction of time in which it ran or was ready to run.
     private(set) var utilization = 0.0
 
     /// Records a completed sync of this number of entries.
-    mutating func synced(entries: UInt64) { self.entries = entries }
+    mutating func recordSync(entries: UInt64) { self.lastSyncEntryCount = entries }
 
-    func isDue(at now: UInt64) -> Bool { now >= measuredAt + JournalPacing.interval }
+    func isMeasurementDue(at now: UInt64) -> Bool { now >= measuredAt + JournalPacing.measurementInterval }
 
     /// Records how long the submitting thread has run or waited for a CPU since it started. Times are in nanoseconds,
     /// from any monotonic clock.
-    mutating func recordOccupancy(occupied: UInt64, at now: UInt64) {
-        if measuredAt > 0, now > measuredAt, occupied >= self.occupied {
-            utilization = min(1, Double(occupied - self.occupied) / Double(now - measuredAt))
+    mutating func recordBusyTime(busyNanoseconds: UInt64, at now: UInt64) {
+        if measuredAt > 0, now > measuredAt, busyNanoseconds >= self.busyNanoseconds {
+            utilization = min(1, Double(busyNanoseconds - self.busyNanoseconds) / Double(now - measuredAt))
         }
-        self.occupied = occupied
+        self.busyNanoseconds = busyNanoseconds
         measuredAt = now
     }
 
     /// How long to delay the next sync, in microseconds.
-    var wait: Int {
-        guard entries >= JournalPacing.minimumEntries else { return 0 }
+    var delayMicroseconds: Int {
+        guard lastSyncEntryCount >= JournalPacing.minimumEntries else { return 0 }
         let utilizationRange = JournalPacing.utilizationRange
         let ramp =
             (utilization - utilizationRange.lowerBound) / (utilizationRange.upperBound - utilizationRange.lowerBound)
-        return Int(Double(JournalPacing.longestWait) * min(1, max(0, ramp)))
+        return Int(Double(JournalPacing.maxDelayMicroseconds) * min(1, max(0, ramp)))
     }
 }

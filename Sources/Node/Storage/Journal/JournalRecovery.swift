@@ -11,10 +11,10 @@ import KVProtocols
 /// loss, because `NodeStorage.durable` otherwise never decreases.
 struct JournalRecovery {
     let files: JournalDirectory
-    let directory: UInt64
+    let directoryID: UInt64
     private(set) var segments: [JournalSegment] = []
     private(set) var spares: [JournalSpare] = []
-    private(set) var nextNumber: UInt64 = 1
+    private(set) var nextSegmentNumber: UInt64 = 1
     /// The position of the last entry ever made durable in this data directory.
     private(set) var lastPosition: UInt64
 
@@ -25,29 +25,32 @@ struct JournalRecovery {
     ///   - entry: called with each entry after `applied`.
     /// - Throws: `.damaged`, `.foreign`, or the errors of reading files and of `entry`.
     init(
-        files: JournalDirectory, directory: UInt64, segmentBytes: Int, applied: UInt64?,
+        files: JournalDirectory, directoryID: UInt64, segmentBytes: Int, applied: UInt64?,
         entry: (UInt64, JournalEntry) throws(StorageError) -> Void
     ) throws(StorageError) {
         self.files = files
-        self.directory = directory
+        self.directoryID = directoryID
         lastPosition = applied ?? 0
         let numbers = try classifyFiles(try files.names(), segmentBytes: segmentBytes)
         guard let lastNumber = numbers.last else {
-            guard (applied ?? 0) == 0 else { throw Journal.corruption("every segment is missing") }
+            guard (applied ?? 0) == 0 else { throw Journal.corruptionError("every segment is missing") }
             return
         }
-        guard lastNumber <= SegmentHeader.highest else {
-            throw Journal.corruption("a segment has an invalid name", path: "segment-\(hexadecimal(lastNumber))")
+        guard lastNumber <= SegmentHeader.maxNumberOrPosition else {
+            throw Journal.corruptionError("a segment has an invalid name", path: "segment-\(hexadecimal(lastNumber))")
         }
-        nextNumber = lastNumber + 1
-        var next: UInt64?
+        nextSegmentNumber = lastNumber + 1
+        var nextPosition: UInt64?
         for number in numbers {
-            next = try read(
-                number, isLast: number == lastNumber, next: next, applied: applied ?? 0, isDurable: applied != nil,
-                entry: entry)
+            nextPosition = try readSegment(
+                number, isLast: number == lastNumber, nextPosition: nextPosition, applied: applied ?? 0,
+                isBackendDurable: applied != nil,
+                onEntry: entry)
         }
-        lastPosition = (next ?? 1) - 1
-        guard lastPosition >= applied ?? 0 else { throw Journal.corruption("it ends before the backend's checkpoint") }
+        lastPosition = (nextPosition ?? 1) - 1
+        guard lastPosition >= applied ?? 0 else {
+            throw Journal.corruptionError("it ends before the backend's checkpoint")
+        }
     }
 
     /// Adopts the reusable spare files, deletes the other spare files, and returns the numbers of the segments in
@@ -65,36 +68,39 @@ struct JournalRecovery {
     }
 
     /// Reads one segment, and returns the position at which the next segment must start.
-    private mutating func read(
-        _ number: UInt64, isLast: Bool, next: UInt64?, applied: UInt64, isDurable: Bool,
-        entry: (UInt64, JournalEntry) throws(StorageError) -> Void
+    private mutating func readSegment(
+        _ number: UInt64, isLast: Bool, nextPosition: UInt64?, applied: UInt64, isBackendDurable: Bool,
+        onEntry: (UInt64, JournalEntry) throws(StorageError) -> Void
     ) throws(StorageError) -> UInt64 {
         let name = "segment-\(hexadecimal(number))"
         let file = try files.open(name)
-        let header = try Self.header(file, name)
-        guard header.directory == directory else {
+        let header = try Self.readHeader(file, name)
+        guard header.directoryID == directoryID else {
             throw StorageError(.foreign, "the journal belongs to another data directory", path: name)
         }
         guard header.number == number else {
-            throw Journal.corruption("a segment's name does not match its header", path: name)
+            throw Journal.corruptionError("a segment's name does not match its header", path: name)
         }
-        guard file.length >= header.length else { throw Journal.corruption("a segment is truncated", path: name) }
+        guard file.length >= header.fileLength else {
+            throw Journal.corruptionError("a segment is truncated", path: name)
+        }
         // A gap is harmless only if the backend has all entries in the gap.
-        let expected = next ?? (isDurable ? min(header.firstPosition, applied + 1) : header.firstPosition)
-        guard header.firstPosition >= expected else { throw Journal.corruption("segments overlap", path: name) }
-        guard header.firstPosition == expected || (isDurable && header.firstPosition <= applied + 1) else {
+        let expected =
+            nextPosition ?? (isBackendDurable ? min(header.firstPosition, applied + 1) : header.firstPosition)
+        guard header.firstPosition >= expected else { throw Journal.corruptionError("segments overlap", path: name) }
+        guard header.firstPosition == expected || (isBackendDurable && header.firstPosition <= applied + 1) else {
             // The journal releases entries only after the backend has stored them.
-            if isDurable, next == nil, applied == 0 { throw Self.missingDatabase }
-            throw Journal.corruption("entries \(expected) to \(header.firstPosition - 1) are missing", path: name)
+            if isBackendDurable, nextPosition == nil, applied == 0 { throw Self.missingDatabaseError }
+            throw Journal.corruptionError("entries \(expected) to \(header.firstPosition - 1) are missing", path: name)
         }
         var segment = JournalSegment(
-            header: header, file: file, lastPosition: header.firstPosition - 1, end: SegmentHeader.length)
-        if !header.isEmpty { try Self.readFrames(&segment, isLast: isLast, applied: applied, entry: entry) }
+            header: header, file: file, lastPosition: header.firstPosition - 1, endOffset: SegmentHeader.length)
+        if !header.isEmpty { try Self.readFrames(&segment, isLast: isLast, applied: applied, entry: onEntry) }
         segments.append(segment)
         return segment.lastPosition + 1
     }
 
-    private static let missingDatabase = StorageError(
+    private static let missingDatabaseError = StorageError(
         .damaged,
         "the backend has none of this node's data: its database file is missing or was replaced, or its options name "
             + "another store; restore the file or the options, or \(StorageError.rebuildAdvice)")
@@ -107,11 +113,11 @@ struct JournalRecovery {
         do {
             return try file.read(at: 0, into: buffer)
         } catch  where error.cause == "EIO" {
-            throw Journal.corruption("a disk block is unreadable", path: name)
+            throw Journal.corruptionError("a disk block is unreadable", path: name)
         }
     }
 
-    private static func header(_ file: any StorageFile, _ name: String) throws(StorageError) -> SegmentHeader {
+    private static func readHeader(_ file: any StorageFile, _ name: String) throws(StorageError) -> SegmentHeader {
         let block = UnsafeMutableRawBufferPointer.allocate(byteCount: SegmentHeader.length, alignment: 16)
         defer { block.deallocate() }
         let length = try load(file, name, into: block)
@@ -128,17 +134,17 @@ struct JournalRecovery {
         let bytes = UnsafeRawBufferPointer(rebasing: memory[..<length])
         let name = segment.header.name
         let salt = segment.header.salt
-        while let frame = StoredFrame(bytes, at: segment.end, salt: salt),
+        while let frame = StoredFrame(bytes, at: segment.endOffset, salt: salt),
             frame.firstPosition == segment.lastPosition + 1
         {
             try decode(frame, applied: applied, path: name, entry: entry)
             segment.lastPosition = frame.lastPosition
-            segment.end += frame.length
+            segment.endOffset += frame.length
         }
         guard isLast else { return }
         let position = segment.lastPosition + 1
-        try requireTornEnd(bytes, from: segment.end, salt: salt, position: position, path: name)
-        try makeDurable(segment.file, bytes, upTo: segment.end, isNeeded: position > applied + 1)
+        try requireNoCorruption(bytes, from: segment.endOffset, salt: salt, position: position, path: name)
+        try makeDurable(segment.file, bytes, upTo: segment.endOffset, isNeeded: position > applied + 1)
     }
 
     private static func decode(
@@ -149,26 +155,28 @@ struct JournalRecovery {
         var reader = ByteReader(frame.payload)
         for position in frame.firstPosition...frame.lastPosition {
             guard let decoded = JournalEntry(&reader) else {
-                throw Journal.corruption("entry \(position) is unreadable", path: path)
+                throw Journal.corruptionError("entry \(position) is unreadable", path: path)
             }
             if position > applied { try entry(position, decoded) }
         }
-        guard reader.isAtEnd else { throw Journal.corruption("a frame has extra bytes after its entries", path: path) }
+        guard reader.isAtEnd else {
+            throw Journal.corruptionError("a frame has extra bytes after its entries", path: path)
+        }
     }
 
     /// Checks that the invalid data at `end` is a torn write, and not corruption. `position` is the position of the
     /// first entry that could not be read. If a later frame was written when `position` was already durable, the frame
     /// at `end` was once intact and acknowledged.
-    private static func requireTornEnd(
+    private static func requireNoCorruption(
         _ bytes: UnsafeRawBufferPointer, from end: Int, salt: UInt64, position: UInt64, path: String
     ) throws(StorageError) {
         var offset = end
         while offset + JournalFrame.headerLength <= bytes.count {
             // The cheap test comes first: frames from earlier uses of the file have lower positions.
-            if StoredFrame.mayStart(bytes, at: offset, durableFrom: position),
+            if StoredFrame.mayStart(bytes, at: offset, minDurablePosition: position),
                 StoredFrame(bytes, at: offset, salt: salt) != nil
             {
-                throw Journal.corruption("entry \(position) fails verification", path: path)
+                throw Journal.corruptionError("entry \(position) fails verification", path: path)
             }
             offset += JournalFrame.alignment
         }

@@ -11,38 +11,38 @@ struct SegmentHeader: Hashable {
     static let magic: UInt64 = 0x0A4C_4E52_4A2D_564B
     static let format: UInt32 = 1
 
-    var directory: UInt64
+    var directoryID: UInt64
     var number: UInt64
     var firstPosition: UInt64
     /// The length of the whole file; a shorter file was truncated.
-    var length: Int
+    var fileLength: Int
     /// Whether a clean stop wrote this header, which guarantees that no frames follow it.
     var isEmpty = false
 
     /// The salt of the frames' checksums, which differs for each use of a file in this data directory. The salts of two
     /// segments differ in their low 32 bits, which is enough to guarantee different CRC states, so no frame from an
     /// earlier use can be mistaken for a new one.
-    var salt: UInt64 { directory & 0xFFFF_FFFF_0000_0000 | number & 0xFFFF_FFFF }
+    var salt: UInt64 { directoryID & 0xFFFF_FFFF_0000_0000 | number & 0xFFFF_FFFF }
 
     var name: String { "segment-\(hexadecimal(number))" }
 
     var bytes: [UInt8] {
         var body = ByteWriter()
-        for word in [directory, number, firstPosition, salt, UInt64(length) << 1 | (isEmpty ? 1 : 0)] {
-            body.integer(word)
+        for word in [directoryID, number, firstPosition, salt, UInt64(fileLength) << 1 | (isEmpty ? 1 : 0)] {
+            body.writeInteger(word)
         }
         var writer = ByteWriter()
-        writer.integer(SegmentHeader.magic)
-        writer.integer(SegmentHeader.format)
-        writer.integer(CRC32C.checksum(body.bytes))
+        writer.writeInteger(SegmentHeader.magic)
+        writer.writeInteger(SegmentHeader.format)
+        writer.writeInteger(CRC32C.checksum(body.bytes))
         let used = writer.bytes + body.bytes
         return used + [UInt8](repeating: 0, count: SegmentHeader.length - used.count)
     }
 
-    init(directory: UInt64, number: UInt64, firstPosition: UInt64, length: Int, isEmpty: Bool = false) {
-        self.length = length
+    init(directoryID: UInt64, number: UInt64, firstPosition: UInt64, fileLength: Int, isEmpty: Bool = false) {
+        self.fileLength = fileLength
         self.isEmpty = isEmpty
-        self.directory = directory
+        self.directoryID = directoryID
         self.number = number
         self.firstPosition = firstPosition
     }
@@ -50,8 +50,9 @@ struct SegmentHeader: Hashable {
     /// - Throws: `.damaged` if the bytes are not a header, `.foreign` for a newer format.
     init(_ bytes: UnsafeRawBufferPointer, path: String) throws(StorageError) {
         var reader = ByteReader(bytes)
-        guard reader.integer(UInt64.self) == SegmentHeader.magic, let format = reader.integer(UInt32.self) else {
-            throw SegmentHeader.corruption(path)
+        guard reader.readInteger(UInt64.self) == SegmentHeader.magic, let format = reader.readInteger(UInt32.self)
+        else {
+            throw SegmentHeader.corruptionError(path)
         }
         guard format == SegmentHeader.format else {
             throw StorageError(
@@ -61,22 +62,24 @@ struct SegmentHeader: Hashable {
                 the version of kv that wrote it
                 """, path: path)
         }
-        guard let checksum = reader.integer(UInt32.self), let body = reader.bytes(40),
+        guard let checksum = reader.readInteger(UInt32.self), let body = reader.readBytes(40),
             checksum == CRC32C.checksum(Array(body))
-        else { throw SegmentHeader.corruption(path) }
+        else { throw SegmentHeader.corruptionError(path) }
         var fields = ByteReader(body)
-        guard let directory = fields.integer(UInt64.self), let number = fields.integer(UInt64.self),
-            let firstPosition = fields.integer(UInt64.self), fields.integer(UInt64.self) != nil,
-            let rest = fields.integer(UInt64.self), let length = Int(exactly: rest >> 1),
-            (1...SegmentHeader.highest).contains(number), (1...SegmentHeader.highest).contains(firstPosition)
-        else { throw SegmentHeader.corruption(path) }
+        guard let directoryID = fields.readInteger(UInt64.self), let number = fields.readInteger(UInt64.self),
+            let firstPosition = fields.readInteger(UInt64.self), fields.readInteger(UInt64.self) != nil,
+            let lengthAndFlag = fields.readInteger(UInt64.self), let length = Int(exactly: lengthAndFlag >> 1),
+            (1...SegmentHeader.maxNumberOrPosition).contains(number),
+            (1...SegmentHeader.maxNumberOrPosition).contains(firstPosition)
+        else { throw SegmentHeader.corruptionError(path) }
         self.init(
-            directory: directory, number: number, firstPosition: firstPosition, length: length, isEmpty: rest & 1 == 1)
+            directoryID: directoryID, number: number, firstPosition: firstPosition, fileLength: length,
+            isEmpty: lengthAndFlag & 1 == 1)
     }
 
     /// The highest valid segment number or position. Both grow in steps of one, so no journal reaches this limit. The
     /// limit prevents overflow in arithmetic on untrusted numbers that were read from files.
-    static let highest: UInt64 = 1 << 62
+    static let maxNumberOrPosition: UInt64 = 1 << 62
 
     /// The number in a segment's name; `nil` for any other name.
     static func number(of name: String) -> UInt64? {
@@ -85,8 +88,8 @@ struct SegmentHeader: Hashable {
         return UInt64(name.dropFirst(prefix.count), radix: 16)
     }
 
-    private static func corruption(_ path: String) -> StorageError {
-        Journal.corruption("the header of a segment fails verification", path: path)
+    private static func corruptionError(_ path: String) -> StorageError {
+        Journal.corruptionError("the header of a segment fails verification", path: path)
     }
 }
 
@@ -97,16 +100,16 @@ struct JournalSegment {
     /// The position of the last entry; `header.firstPosition - 1` while the segment is empty.
     var lastPosition: UInt64
     /// The offset at which the frames end.
-    var end: Int
+    var endOffset: Int
     /// The length up to which the file is known to have been written, in this use or an earlier one.
-    var written = 0
+    var writtenLength = 0
 }
 
 /// A former segment's file that is kept for reuse.
 struct JournalSpare {
     var name: String
     /// The length up to which the file is known to have been written; 0 if this process did not write the file.
-    var written = 0
+    var writtenLength = 0
     /// Whether the file is known to have no holes.
     var isAllocated: Bool = false
 }

@@ -8,34 +8,35 @@ import KVProtocols
 /// The queue needs no limit, because the changes in its frames are also in the write buffer (the overlay), which is
 /// bounded.
 ///
-/// `@unchecked Sendable`: after `init`, `journal`, `unwritten` and `hasEnded` are touched only by the thread that calls
-/// `step`, and by `finish` once that thread has exited. Everything else is protected by the monitor.
+/// `@unchecked Sendable`: after `init`, `journal`, `unwrittenFrames` and `hasEnded` are touched only by the thread that
+/// calls `step`, and by `finish` once that thread has exited. Everything else is protected by the monitor.
 final class JournalThread: StorageWorker, @unchecked Sendable {
     /// The maximum number of frames kept for reuse, and the maximum capacity of such a frame.
-    private static let freeLimit = 4
-    private static let freeCapacity = 2 << 20
+    private static let maxReusableFrames = 4
+    private static let maxReusableFrameBytes = 2 << 20
 
+    /// A snapshot of the journal's state for other threads. `Journal` documents the properties.
     struct Metrics {
-        var durable: UInt64
-        var syncs: UInt64
-        var segments: Int
-        var bytes: UInt64
-        var allocatedSpace: Int
+        var durablePosition: UInt64
+        var syncCount: UInt64
+        var segmentCount: Int
+        var totalSegmentBytes: UInt64
+        var preallocatedBytes: Int
         var spareBytes: UInt64
-        var reserveSpace: Int?
+        var remainingReserveBytes: Int?
         var reserveCapacity: Int
         var missingSpareBytes: Int
         var missingReserveBytes: Int
         var entryBytes: Int
 
         init(_ journal: Journal) {
-            durable = journal.durable
-            syncs = journal.syncs
-            segments = journal.segmentCount
-            bytes = journal.bytes
-            allocatedSpace = journal.allocatedSpace
+            durablePosition = journal.durablePosition
+            syncCount = journal.syncCount
+            segmentCount = journal.segmentCount
+            totalSegmentBytes = journal.totalSegmentBytes
+            preallocatedBytes = journal.preallocatedBytes
             spareBytes = journal.spareBytes
-            reserveSpace = journal.reserveSpace
+            remainingReserveBytes = journal.remainingReserveBytes
             missingSpareBytes = journal.missingSpareBytes
             reserveCapacity = journal.reserveCapacity
             missingReserveBytes = journal.missingReserveBytes
@@ -43,18 +44,19 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         }
     }
 
+    /// A request to create, delete or recheck the journal's spare files, which are preallocated for future segments.
     enum SpareChange { case add, remove, check }
 
     private struct State {
         var queue: [JournalFrame] = []
-        var free: [JournalFrame] = []
-        var released: UInt64?
+        var reusableFrames: [JournalFrame] = []
+        var pendingReleasePosition: UInt64?
         var spareChange: SpareChange?
         var isStopping = false
         var metrics: Metrics
         var syncTimes = DurationHistogram()
         /// Whether frames are being written.
-        var isBusy = false
+        var isWriting = false
         var pacing = JournalPacing()
         /// The error of the last write. A temporary error (see `isRetryable`) is retried; any other error is permanent.
         var error: StorageError?
@@ -78,7 +80,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
     private let retryMilliseconds: Int
     private let ballast: Ballast?
     /// The frames that are being written, or that wait for a retry because they did not fit on the disk.
-    private var unwritten: ArraySlice<JournalFrame> = []
+    private var unwrittenFrames: ArraySlice<JournalFrame> = []
     private var hasEnded = false
     /// The journal's thread; `nil` if the owner calls `step` itself.
     private var thread: WorkerThread?
@@ -95,8 +97,8 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         if driver == .threads { thread = try WorkerThread("kv-journal") { [self] in run() } }
     }
 
-    var metrics: Metrics { monitor.look { $0.metrics } }
-    var syncTimes: DurationHistogram { monitor.look { $0.syncTimes } }
+    var metrics: Metrics { monitor.withState { $0.metrics } }
+    var syncTimes: DurationHistogram { monitor.withState { $0.syncTimes } }
 
     /// Queues the frames, and returns an empty frame for reuse if one is available. O(frames), without waiting for the
     /// disk.
@@ -104,22 +106,23 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         monitor.update { state in
             if state.isPoisoned { return frames.last }
             state.queue.append(contentsOf: frames)
-            return state.free.popLast()
+            return state.reusableFrames.popLast()
         }
     }
 
     /// Measures the calling thread's load, which determines how long frames accumulate. Must be called periodically by
     /// the thread that submits frames. O(1).
-    func pace() {
-        guard thread != nil, case let now = Clocks.monotonicNanoseconds(), monitor.look({ $0.pacing.isDue(at: now) }),
-            let occupied = ThreadOccupancy.nanoseconds()
+    func updatePacing() {
+        guard thread != nil, case let now = Clocks.monotonicNanoseconds(),
+            monitor.withState({ $0.pacing.isMeasurementDue(at: now) }),
+            let busyNanoseconds = ThreadBusyTime.nanoseconds()
         else { return }
-        monitor.look { $0.pacing.recordOccupancy(occupied: occupied, at: now) }
+        monitor.withState { $0.pacing.recordBusyTime(busyNanoseconds: busyNanoseconds, at: now) }
     }
 
     /// Requests that the thread recycle the segments up to this position when it is idle.
     func release(upTo position: UInt64) {
-        monitor.update { $0.released = position }
+        monitor.update { $0.pendingReleasePosition = position }
     }
 
     /// Requests a change of the spare files. The thread makes the change when it next releases segments, so this also
@@ -127,7 +130,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
     func changeSpares(_ change: SpareChange) {
         monitor.update { state in
             if change != .check || state.spareChange == nil { state.spareChange = change }
-            state.released = state.released ?? 0
+            state.pendingReleasePosition = state.pendingReleasePosition ?? 0
         }
     }
 
@@ -137,7 +140,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         if thread == nil { runWhileBusy() }
         let error = monitor.wait { state -> StorageError?? in
             if let error = state.error { return .some(error) }
-            return state.queue.isEmpty && !state.isBusy ? .some(nil) : nil
+            return state.queue.isEmpty && !state.isWriting ? .some(nil) : nil
         }
         if let error { throw error }
     }
@@ -148,9 +151,9 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         monitor.update { $0.isStopping = true }
         if let thread { thread.join() } else { run() }
         defer { journal.close() }
-        if let applied, monitor.look({ $0.error == nil }) {
+        if let applied, monitor.withState({ $0.error == nil }) {
             do {
-                try journal.empty(applied: applied)
+                try journal.truncateForCleanStop(applied: applied)
             } catch  where JournalThread.isRetryable(error) {
                 // Ignore the error: there is no space for an empty segment. The only effect is that the next start
                 // reads the whole last segment.
@@ -162,51 +165,55 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
 
     func step() -> WorkerStep {
         guard !hasEnded else { return .ended }
-        if !unwritten.isEmpty { return retryWrite() }
+        if !unwrittenFrames.isEmpty { return retryWrite() }
         waitForMoreEntries()
-        let work = monitor.look { state -> Work? in
+        let work = monitor.withState { state -> Work? in
             if state.isStopping { return .stop }
             if !state.queue.isEmpty {
                 defer { state.queue.removeAll(keepingCapacity: true) }
-                state.isBusy = true
+                state.isWriting = true
                 return .write(state.queue)
             }
-            return state.released.take().map { .release($0) }
+            return state.pendingReleasePosition.take().map { .release($0) }
         }
         switch work {
         case nil: return .idle
         case .stop: return end()
         case .release(let position): return release(position)
         case .write(let frames):
-            unwritten = frames[...]
+            unwrittenFrames = frames[...]
             return write()
         }
     }
 
     func waitForWork() {
-        monitor.wait { $0.isStopping || !$0.queue.isEmpty || $0.released != nil ? () : nil }
+        monitor.wait { $0.isStopping || !$0.queue.isEmpty || $0.pendingReleasePosition != nil ? () : nil }
     }
 
     func waitForRetry() {
-        _ = monitor.wait(milliseconds: retryMilliseconds) { $0.isStopping || $0.released != nil ? () : nil }
+        _ = monitor.wait(milliseconds: retryMilliseconds) {
+            $0.isStopping || $0.pendingReleasePosition != nil ? () : nil
+        }
     }
 
     /// Retries after the disk was full. Segments whose entries have since been flushed can be reused, which needs no
     /// free disk space.
     private func retryWrite() -> WorkerStep {
-        let (isStopping, released) = monitor.look { ($0.isStopping, $0.released.take()) }
+        let (isStopping, pendingReleasePosition) = monitor.withState {
+            ($0.isStopping, $0.pendingReleasePosition.take())
+        }
         if isStopping { return end() }
-        if let released, case .ended = release(released) { return .ended }
+        if let pendingReleasePosition, case .ended = release(pendingReleasePosition) { return .ended }
         return write()
     }
 
     /// Writes the pending frames. While the disk is full they stay pending.
     private func write() -> WorkerStep {
         do {
-            try journal.write(&unwritten) { done in recycle(done) }
-            unwritten = []
+            try journal.write(&unwrittenFrames) { done in finishWrite(done) }
+            unwrittenFrames = []
             // Clear the flag only now, so that `drain` returns only after all events have been sent.
-            monitor.update { $0.isBusy = false }
+            monitor.update { $0.isWriting = false }
             return .worked
         } catch  where JournalThread.isRetryable(error) {
             // Retrying is safe because these bytes were never synced. A failed sync must not be retried; it reports
@@ -224,20 +231,23 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
 
     /// Waits for more entries to share the next sync, if more are likely.
     private func waitForMoreEntries() {
-        let wait = monitor.look { $0.queue.isEmpty || $0.isStopping ? 0 : $0.pacing.wait }
-        if wait > 0 { usleep(UInt32(wait)) }
+        let delay = monitor.withState { $0.queue.isEmpty || $0.isStopping ? 0 : $0.pacing.delayMicroseconds }
+        if delay > 0 { usleep(UInt32(delay)) }
     }
 
-    private func recycle(_ done: ArraySlice<JournalFrame>) {
-        let durable = journal.durable
+    /// Keeps durable frames for reuse, updates the metrics, and reports the new durable position.
+    private func finishWrite(_ done: ArraySlice<JournalFrame>) {
+        let durable = journal.durablePosition
         let wasFull = monitor.update { state -> Bool in
             for frame in done
-            where state.free.count < JournalThread.freeLimit && frame.capacity <= JournalThread.freeCapacity {
+            where state.reusableFrames.count < JournalThread.maxReusableFrames
+                && frame.capacity <= JournalThread.maxReusableFrameBytes
+            {
                 frame.reset(firstPosition: 0)
-                state.free.append(frame)
+                state.reusableFrames.append(frame)
             }
-            state.syncTimes.record(journal.syncNanoseconds)
-            state.pacing.synced(entries: durable - state.metrics.durable)
+            state.syncTimes.record(journal.lastSyncNanoseconds)
+            state.pacing.recordSync(entries: durable - state.metrics.durablePosition)
             state.metrics = Metrics(journal)
             return state.error.take() != nil
         }
@@ -248,7 +258,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
     private func release(_ position: UInt64) -> WorkerStep {
         do {
             try journal.release(upTo: position)
-            switch monitor.look({ $0.spareChange.take() }) {
+            switch monitor.withState({ $0.spareChange.take() }) {
             case .add: try journal.addSpares()
             case .remove: try journal.removeSpares()
             case .check: journal.checkSpares()
@@ -261,8 +271,9 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         }
     }
 
+    /// Fails the journal permanently, and ends the thread.
     private func poison(_ error: StorageError) -> WorkerStep {
-        let final =
+        let poisonedError =
             error.code == .poisoned
             ? error
             : StorageError(
@@ -272,17 +283,17 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
                 then restart the node
                 """, cause: error.cause, path: error.path)
         monitor.update { state in
-            state.error = final
+            state.error = poisonedError
             state.queue.removeAll()
-            state.isBusy = false
+            state.isWriting = false
         }
-        notify(.failed(final))
+        notify(.failed(poisonedError))
         return end()
     }
 
     private func end() -> WorkerStep {
         hasEnded = true
-        unwritten = []
+        unwrittenFrames = []
         return .ended
     }
 }

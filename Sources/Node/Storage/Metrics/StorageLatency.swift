@@ -19,7 +19,7 @@ extension NodeStorage {
     /// The latency histograms. O(1), without waiting for the disk.
     package var latency: StorageLatency {
         var latency = StorageLatency()
-        (latency.commits, latency.committedOperations) = flusher.commits
+        (latency.commits, latency.committedOperations) = flusher.commitTotals
         latency.reads = view.prefetcher.lookupTimes
         latency.journalSyncs = journal.syncTimes
         return latency

@@ -9,7 +9,7 @@ struct OverlayKey: Hashable, Sendable {
     init(_ key: Key) { self.key = key }
 
     static func == (left: OverlayKey, right: OverlayKey) -> Bool {
-        left.key.code == right.key.code && compare(left.key, right.key) == 0
+        left.key.cachedHash == right.key.cachedHash && compare(left.key, right.key) == 0
     }
 
     func hash(into hasher: inout Hasher) { key.hash(into: &hasher) }
@@ -17,7 +17,7 @@ struct OverlayKey: Hashable, Sendable {
 
     /// The eight bytes at offset `start` as an integer, padded with zeros. If two keys share their first `start` bytes
     /// and their integers differ, the integers are in the same order as the keys.
-    func number(from start: Int) -> UInt64 {
+    func sortKey(from start: Int) -> UInt64 {
         key.bytes.withUnsafeBytes { bytes in
             if bytes.count >= start + 8 {
                 return UInt64(bigEndian: bytes.loadUnaligned(fromByteOffset: start, as: UInt64.self))
@@ -31,7 +31,7 @@ struct OverlayKey: Hashable, Sendable {
     }
 
     /// The length of the common prefix of two keys, up to `limit`.
-    static func sharedLength(_ left: Key, _ right: Key, limit: Int) -> Int {
+    static func commonPrefixLength(_ left: Key, _ right: Key, limit: Int) -> Int {
         left.bytes.withUnsafeBytes { left in
             right.bytes.withUnsafeBytes { right in
                 let limit = min(limit, left.count, right.count)
@@ -68,7 +68,7 @@ enum OverlayEntry: Sendable {
     }
 
     /// The size of the entry's value. It excludes the key and the dictionary's overhead.
-    var bytes: Int {
+    var valueBytes: Int {
         switch self {
         case .record(let record): record.value?.count ?? 0
         case .purged: 0
@@ -82,7 +82,7 @@ struct OverlayPartition: Sendable {
     /// Whether the partition was wiped in this generation, which hides its data in the older generation and the
     /// backend.
     var isWiped = false
-    var isTouched = false
+    var isChanged = false
 
     /// Returns the entries in key order.
     ///
@@ -99,9 +99,9 @@ struct OverlayPartition: Sendable {
             let first = unordered[order[run.lowerBound].index].key.key
             var shared = first.bytes.count
             for entry in order[run] {
-                shared = OverlayKey.sharedLength(first, unordered[entry.index].key.key, limit: shared)
+                shared = OverlayKey.commonPrefixLength(first, unordered[entry.index].key.key, limit: shared)
             }
-            for position in run { order[position].number = unordered[order[position].index].key.number(from: shared) }
+            for position in run { order[position].number = unordered[order[position].index].key.sortKey(from: shared) }
             order[run].sort { $0.number < $1.number }
             var start = run.lowerBound
             while start < run.upperBound {
@@ -127,24 +127,25 @@ struct OverlayPartition: Sendable {
 /// changes, it belongs to the node's event loop. During its flush, it is immutable and shared with the flusher.
 struct OverlayGeneration: Sendable {
     /// The estimated memory of an entry besides key and value: dictionary slot, record, two array headers.
-    static let entryOverhead = 160
+    static let entryOverheadBytes = 160
 
     var partitions: [OverlayPartition]
     /// The keys of each partition's entries, for scans.
     var indexes: [OverlayIndex]
     /// The partitions that have changed, in the order of their first change.
-    private(set) var touched: [Int] = []
+    private(set) var changedPartitions: [Int] = []
     /// The partitions that received expiring values, each with its earliest expiry time.
-    private(set) var expiring: [Int: UInt64] = [:]
+    private(set) var earliestExpiryByPartition: [Int: UInt64] = [:]
     /// The partition states that changed, by partition index.
     private(set) var states: [Int: PartitionState] = [:]
     /// The transaction records that changed, by partition index.
     private(set) var registers: [Int: Register] = [:]
-    var node: [String: [UInt8]?] = [:]
+    /// The node's metadata values that changed, by name; `nil` for a removed value.
+    var nodeMetadata: [String: [UInt8]?] = [:]
     /// The number of entries in all partitions.
-    private(set) var count = 0
+    private(set) var entryCount = 0
     /// The estimated memory use of the entries.
-    private(set) var bytes = 0
+    private(set) var memoryBytes = 0
     /// The size of this generation in the journal, including replaced records.
     var journalBytes = 0
 
@@ -153,39 +154,39 @@ struct OverlayGeneration: Sendable {
         indexes = [OverlayIndex](repeating: OverlayIndex(), count: partitions)
     }
 
-    var isEmpty: Bool { touched.isEmpty && node.isEmpty }
+    var isEmpty: Bool { changedPartitions.isEmpty && nodeMetadata.isEmpty }
 
     mutating func set(_ partition: Int, _ key: Key, _ entry: OverlayEntry) {
-        touch(partition)
-        bytes += entry.bytes
+        markChanged(partition)
+        memoryBytes += entry.valueBytes
         if case .record(let record) = entry, record.expiresAt != 0, !record.isTombstone {
-            expiring[partition] = min(expiring[partition] ?? .max, record.expiresAt)
+            earliestExpiryByPartition[partition] = min(earliestExpiryByPartition[partition] ?? .max, record.expiresAt)
         }
         if let old = partitions[partition].entries.set(OverlayKey(key), entry) {
-            bytes -= old.bytes
+            memoryBytes -= old.valueBytes
         } else {
             indexes[partition].add(key)
-            count += 1
-            bytes += key.bytes.count + OverlayGeneration.entryOverhead
+            entryCount += 1
+            memoryBytes += key.bytes.count + OverlayGeneration.entryOverheadBytes
         }
     }
 
     mutating func setState(_ partition: Int, _ state: PartitionState) {
-        touch(partition)
+        markChanged(partition)
         states[partition] = state
     }
 
     mutating func setRegister(_ partition: Int, _ register: Register) {
-        touch(partition)
+        markChanged(partition)
         registers[partition] = register
     }
 
     /// Drops the partition's changes, and marks the partition as wiped. O(entries of the partition).
     mutating func wipe(_ partition: Int) {
-        touch(partition)
+        markChanged(partition)
         for item in partitions[partition].entries.all {
-            bytes -= item.value.bytes + item.key.key.bytes.count + OverlayGeneration.entryOverhead
-            count -= 1
+            memoryBytes -= item.value.valueBytes + item.key.key.bytes.count + OverlayGeneration.entryOverheadBytes
+            entryCount -= 1
         }
         partitions[partition].entries = OverlayEntries()
         indexes[partition] = OverlayIndex()
@@ -195,23 +196,23 @@ struct OverlayGeneration: Sendable {
     }
 
     /// Adds the changes of a later generation, and updates the counts. O(changes of `newer`).
-    mutating func absorb(_ newer: OverlayGeneration) {
-        for partition in newer.touched {
+    mutating func merge(_ newer: OverlayGeneration) {
+        for partition in newer.changedPartitions {
             let changes = newer.partitions[partition]
             if changes.isWiped { wipe(partition) }
-            touch(partition)
+            markChanged(partition)
             for item in changes.entries.all { set(partition, item.key.key, item.value) }
             if let state = newer.states[partition] { states[partition] = state }
             if let register = newer.registers[partition] { registers[partition] = register }
         }
-        node.merge(newer.node) { $1 }
+        nodeMetadata.merge(newer.nodeMetadata) { $1 }
         journalBytes += newer.journalBytes
     }
 
     /// Includes the partition's state and digest in the next flush, even if they do not change before then.
-    mutating func touch(_ partition: Int) {
-        guard !partitions[partition].isTouched else { return }
-        partitions[partition].isTouched = true
-        touched.append(partition)
+    mutating func markChanged(_ partition: Int) {
+        guard !partitions[partition].isChanged else { return }
+        partitions[partition].isChanged = true
+        changedPartitions.append(partition)
     }
 }

@@ -5,18 +5,18 @@ import KVProtocols
 /// The keys are kept in sorted runs. No call sorts or merges more than a few thousand keys, because sorting a full
 /// write buffer would block the event loop.
 struct OverlayIndex: Sendable {
-    private static let maximumUnsorted: Int = 2_048
-    private static let longestRun: Int = 16_384
+    private static let maxUnsortedKeys: Int = 2_048
+    private static let maxRunLength: Int = 16_384
 
     /// The sorted runs, which are disjoint. Each run is more than twice as long as the next, unless the two together
-    /// would exceed `longestRun`.
+    /// would exceed `maxRunLength`.
     private(set) var runs: [[Key]] = []
     private var unsorted: [Key] = []
 
     /// Adds a key that is not in the index.
     mutating func add(_ key: Key) {
         unsorted.append(key)
-        if unsorted.count >= Self.maximumUnsorted { sortNewKeys() }
+        if unsorted.count >= Self.maxUnsortedKeys { sortNewKeys() }
     }
 
     /// The first `limit` keys after `after` that start with `prefix`.
@@ -45,7 +45,7 @@ struct OverlayIndex: Sendable {
     private mutating func sortNewKeys() {
         var run: [Key] = exchange(&unsorted, with: [])
         run.sort()
-        while let last = runs.last, last.count <= 2 * run.count, last.count + run.count <= Self.longestRun {
+        while let last = runs.last, last.count <= 2 * run.count, last.count + run.count <= Self.maxRunLength {
             run = Self.merge(runs.removeLast()[...], run[...])
         }
         runs.append(run)
@@ -55,15 +55,15 @@ struct OverlayIndex: Sendable {
     static func merge(_ left: ArraySlice<Key>, _ right: ArraySlice<Key>) -> [Key] {
         var merged: [Key] = []
         merged.reserveCapacity(left.count + right.count)
-        var (one, other) = (left.startIndex, right.startIndex)
-        while one < left.endIndex, other < right.endIndex {
-            let order = OverlayKey.compare(left[one], right[other])
-            merged.append(order <= 0 ? left[one] : right[other])
-            if order <= 0 { one += 1 }
-            if order >= 0 { other += 1 }
+        var (leftIndex, rightIndex) = (left.startIndex, right.startIndex)
+        while leftIndex < left.endIndex, rightIndex < right.endIndex {
+            let order = OverlayKey.compare(left[leftIndex], right[rightIndex])
+            merged.append(order <= 0 ? left[leftIndex] : right[rightIndex])
+            if order <= 0 { leftIndex += 1 }
+            if order >= 0 { rightIndex += 1 }
         }
-        merged += left[one...]
-        merged += right[other...]
+        merged += left[leftIndex...]
+        merged += right[rightIndex...]
         return merged
     }
 }

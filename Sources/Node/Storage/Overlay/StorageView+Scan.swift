@@ -19,38 +19,38 @@ extension StorageView {
     func scanStep(_ request: ScanRequest) throws(StorageError) -> ScanStep {
         var request = request
         request.limit = max(request.limit, 1)
-        return merged(isWiped(request.partition) ? ([], nil) : try prefetcher.scan(request), request)
+        return mergeWithOverlay(isWiped(request.partition) ? ([], nil) : try prefetcher.scan(request), request)
     }
 
     /// Like `scanStep`, but returns `nil` instead of waiting for a slow backend; see `NodeStorage.scanStepIfReady`.
     func scanStepIfReady(_ request: ScanRequest, readAhead: Int) throws(StorageError) -> ScanStep? {
         guard !isWiped(request.partition), request.limit > 0 else { return try scanStep(request) }
-        return try prefetcher.scanIfReady(request, readAhead: readAhead).map { merged($0, request) }
+        return try prefetcher.scanIfReady(request, readAhead: readAhead).map { mergeWithOverlay($0, request) }
     }
 
     private func isWiped(_ partition: PartitionID) -> Bool {
         active.partitions[Int(partition.rawValue)].isWiped || flushing.partitions[Int(partition.rawValue)].isWiped
     }
 
-    private func merged(_ stored: ScanStep, _ request: ScanRequest) -> ScanStep {
-        let staged = unflushedEntries(request)
-        if staged.isEmpty { return stored }
+    private func mergeWithOverlay(_ stored: ScanStep, _ request: ScanRequest) -> ScanStep {
+        let unflushed = unflushedEntries(request)
+        if unflushed.isEmpty { return stored }
         // Both the backend's page and the overlay's entries may be followed by further keys, so the result is complete
         // only up to the lower of their last keys.
-        let reach = [stored.reach, staged.count < request.limit ? nil : staged.last?.key].compactMap { $0 }.min()
-        let entries = Self.merge(staged, over: stored.entries, values: request.values)
+        let reach = [stored.reach, unflushed.count < request.limit ? nil : unflushed.last?.key].compactMap { $0 }.min()
+        let entries = Self.merge(unflushed, over: stored.entries, values: request.values)
             .prefix { entry in reach.map { entry.key <= $0 } ?? true }
         let page = Array(entries.prefix(request.limit))
         return (page, entries.count > page.count ? page.last?.key : reach)
     }
 
     static func merge(
-        _ staged: [(key: Key, entry: OverlayEntry)], over stored: [ScanPage.Entry], values: Bool
+        _ unflushed: [(key: Key, entry: OverlayEntry)], over stored: [ScanPage.Entry], values: Bool
     ) -> [ScanPage.Entry] {
         var result: [ScanPage.Entry] = []
-        result.reserveCapacity(staged.count + stored.count)
+        result.reserveCapacity(unflushed.count + stored.count)
         var next = 0
-        for (key, entry) in staged {
+        for (key, entry) in unflushed {
             while next < stored.count, case let order = OverlayKey.compare(stored[next].key, key), order <= 0 {
                 if order < 0 { result.append(stored[next]) }
                 next += 1

@@ -8,41 +8,41 @@ import KVProtocols
 final class StorageView {
     let backend: any StorageBackend
     let prefetcher: Prefetcher
-    let seed: UInt64
+    let digestSeed: UInt64
     var active: OverlayGeneration
     /// The generation being flushed; empty when no flush is in progress. It is not an optional, because unwrapping an
     /// optional would copy the generation.
     private(set) var flushing: OverlayGeneration
     private(set) var isFlushing = false
-    private let empty: OverlayGeneration
+    private let emptyGeneration: OverlayGeneration
     var states: [PartitionState]
     private var registers: [Int: Register] = [:]
     /// Partitions whose transaction record could not be read when the data directory was opened.
-    var corruptRegisters: Set<Int> = []
+    var partitionsWithCorruptRegister: Set<Int> = []
     /// For each partition, the maximum number of parts that its transaction record has in the backend; see
     /// `BackendRegister`.
-    var registerParts: [Int: Int] = [:]
+    var registerPartCounts: [Int: Int] = [:]
     var digests: [PartitionDigest]
     /// For each partition, the highest version that was ever stored in it.
-    var newest: [Version]
+    var highestVersions: [Version]
     /// For each partition, the keys that were written while the backend was unavailable, so that the versions they
     /// replaced have yet to be looked up. Those versions are still in the digest, and only the backend has them, so no
     /// flush may begin.
-    private(set) var unsettled: [Int: [Key]] = [:]
+    private(set) var deferredLookups: [Int: [Key]] = [:]
     /// A cache of the versions of recently used keys. The cached versions match those in the digest.
-    private let versions: VersionCache
+    private let cachedVersions: VersionCache
 
-    init(backend: any StorageBackend, partitions: Int, seed: UInt64, versionCache: VersionCache? = nil) {
+    init(backend: any StorageBackend, partitions: Int, digestSeed: UInt64, versionCache: VersionCache? = nil) {
         self.backend = backend
-        self.seed = seed
+        self.digestSeed = digestSeed
         prefetcher = Prefetcher(backend, partitions: partitions)
-        versions = versionCache ?? VersionCache(partitions: partitions)
-        empty = OverlayGeneration(partitions: partitions)
-        active = empty
-        flushing = empty
+        cachedVersions = versionCache ?? VersionCache(partitions: partitions)
+        emptyGeneration = OverlayGeneration(partitions: partitions)
+        active = emptyGeneration
+        flushing = emptyGeneration
         states = [PartitionState](repeating: .empty, count: partitions)
         digests = [PartitionDigest](repeating: PartitionDigest(), count: partitions)
-        newest = [Version](repeating: .zero, count: partitions)
+        highestVersions = [Version](repeating: .zero, count: partitions)
     }
 
     // MARK: Generations
@@ -51,16 +51,16 @@ final class StorageView {
     func beginFlush() {
         precondition(!isFlushing, "a flush is under way")
         flushing = active
-        active = empty
+        active = emptyGeneration
         isFlushing = true
     }
 
     /// Removes the flushed generation, which the backend now has. The generation is returned so that it can be freed
     /// elsewhere, because freeing it takes time.
     func endFlush() -> OverlayGeneration {
-        prefetcher.flushed(flushing)
+        prefetcher.applyFlush(flushing)
         defer {
-            flushing = empty
+            flushing = emptyGeneration
             isFlushing = false
         }
         return flushing
@@ -68,14 +68,14 @@ final class StorageView {
 
     /// Merges the generation of a withdrawn flush back into the active generation.
     func cancelFlush() {
-        var all = endFlush()
-        all.absorb(active)
-        active = all
+        var merged = endFlush()
+        merged.merge(active)
+        active = merged
     }
 
-    var overlayBytes: Int { active.bytes + flushing.bytes }
-    var overlayEntries: Int { active.count + flushing.count }
-    var journalBytes: Int { active.journalBytes + flushing.journalBytes }
+    var overlayBytes: Int { active.memoryBytes + flushing.memoryBytes }
+    var overlayEntryCount: Int { active.entryCount + flushing.entryCount }
+    var unflushedJournalBytes: Int { active.journalBytes + flushing.journalBytes }
 
     // MARK: Reads
 
@@ -83,11 +83,11 @@ final class StorageView {
     /// record because the partition was wiped.
     @inline(__always)
     private func overlayLookup(_ partition: Int, _ key: Key) -> OverlayEntry?? {
-        if active.partitions[partition].isTouched {
+        if active.partitions[partition].isChanged {
             if let entry = active.partitions[partition].entries[OverlayKey(key)] { return .some(entry) }
             if active.partitions[partition].isWiped { return .some(nil) }
         }
-        if isFlushing, flushing.partitions[partition].isTouched {
+        if isFlushing, flushing.partitions[partition].isChanged {
             if let entry = flushing.partitions[partition].entries[OverlayKey(key)] { return .some(entry) }
             if flushing.partitions[partition].isWiped { return .some(nil) }
         }
@@ -104,13 +104,13 @@ final class StorageView {
 
     func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
         let index = Int(partition.rawValue)
-        if let version = versions.version(index, key) { return version }
+        if let version = cachedVersions.version(index, key) { return version }
         switch overlayLookup(index, key) {
         case .some(.some(.record(let record))): return record.version
         case .some: return nil
         case nil:
             let version = try prefetcher.version(partition, key)
-            if let version { versions.set(index, key, version) }
+            if let version { cachedVersions.set(index, key, version) }
             return version
         }
     }
@@ -119,7 +119,9 @@ final class StorageView {
     /// `NodeStorage.prefetch`.
     func prefetch(_ partition: PartitionID, _ key: Key, value: Bool, lane: ReadLane) -> Bool {
         let index = Int(partition.rawValue)
-        guard prefetcher.isSlow || lane == .large, value || versions.version(index, key) == nil else { return true }
+        guard prefetcher.isSlow || lane == .large, value || cachedVersions.version(index, key) == nil else {
+            return true
+        }
         guard case .none = overlayLookup(index, key) else { return true }
         return prefetcher.prefetch(partition, key, value: value, lane: lane)
     }
@@ -127,10 +129,10 @@ final class StorageView {
     /// The first `request.limit` unflushed changes in the requested range, in order of keys.
     func unflushedEntries(_ request: ScanRequest) -> [(key: Key, entry: OverlayEntry)] {
         let index = Int(request.partition.rawValue)
-        guard active.partitions[index].isTouched || flushing.partitions[index].isTouched else { return [] }
+        guard active.partitions[index].isChanged || flushing.partitions[index].isChanged else { return [] }
         let (after, prefix, limit) = (request.after, request.prefix, request.limit)
         var keys: [Key] = active.indexes[index].keys(after: after, prefix: prefix, limit: limit)
-        if flushing.partitions[index].isTouched, !active.partitions[index].isWiped {
+        if flushing.partitions[index].isChanged, !active.partitions[index].isWiped {
             let older: [Key] = flushing.indexes[index].keys(after: after, prefix: prefix, limit: limit)
             keys = Array(OverlayIndex.merge(keys[...], older[...]).prefix(limit))
         }
@@ -140,28 +142,28 @@ final class StorageView {
     // MARK: Changes
 
     private func stage(_ partition: Int, _ key: Key, _ entry: OverlayEntry) {
-        prefetcher.wrote(partition, key)
+        prefetcher.invalidateKey(partition, key)
         active.set(partition, key, entry)
     }
 
     func put(_ partition: PartitionID, _ key: Key, _ record: Record, replacing old: Version?) {
         let index = Int(partition.rawValue)
-        digests[index].update(key, from: old, to: record.version, seed: seed)
-        versions.set(index, key, record.version)
-        newest[index] = max(newest[index], record.version)
+        digests[index].update(key, from: old, to: record.version, seed: digestSeed)
+        cachedVersions.set(index, key, record.version)
+        highestVersions[index] = max(highestVersions[index], record.version)
         stage(index, key, .record(record))
     }
 
-    func markUnsettled(_ partition: PartitionID, _ key: Key) {
-        unsettled[Int(partition.rawValue), default: []].append(key)
+    func deferLookup(_ partition: PartitionID, _ key: Key) {
+        deferredLookups[Int(partition.rawValue), default: []].append(key)
     }
 
-    /// Looks up the version that one key in `unsettled` replaced, and removes that version from the digest.
+    /// Looks up the version that one key in `deferredLookups` replaced, and removes that version from the digest.
     /// - Returns: `nil` if the partition has no such key.
     /// - Throws: if the backend is still unavailable.
-    func settle(_ partition: PartitionID) throws(StorageError) -> (key: Key, replaced: Version?)? {
+    func resolveDeferredLookup(_ partition: PartitionID) throws(StorageError) -> (key: Key, replaced: Version?)? {
         let index = Int(partition.rawValue)
-        guard let key = unsettled[index]?.last else { return nil }
+        guard let key = deferredLookups[index]?.last else { return nil }
         let replaced: Version?
         do {
             replaced = try backend.version(partition, key)
@@ -171,16 +173,16 @@ final class StorageView {
             // was lost.
             replaced = .zero
         }
-        digests[index].update(key, from: replaced, to: nil, seed: seed)
-        unsettled[index]?.removeLast()
-        if unsettled[index]?.isEmpty == true { unsettled[index] = nil }
+        digests[index].update(key, from: replaced, to: nil, seed: digestSeed)
+        deferredLookups[index]?.removeLast()
+        if deferredLookups[index]?.isEmpty == true { deferredLookups[index] = nil }
         return (key, replaced)
     }
 
     func purge(_ partition: PartitionID, _ key: Key, replacing old: Version?) {
         let index = Int(partition.rawValue)
-        digests[index].update(key, from: old, to: nil, seed: seed)
-        versions.forget(index, key)
+        digests[index].update(key, from: old, to: nil, seed: digestSeed)
+        cachedVersions.forget(index, key)
         stage(index, key, .purged)
     }
 
@@ -192,13 +194,15 @@ final class StorageView {
     /// The partition's transaction record, if any.
     /// - Throws: `.damaged` if the record is corrupt.
     func register(of partition: PartitionID) throws(StorageError) -> Register? {
-        guard !corruptRegisters.contains(Int(partition.rawValue)) else { throw BackendRegister.corruption(partition) }
+        guard !partitionsWithCorruptRegister.contains(Int(partition.rawValue)) else {
+            throw BackendRegister.corruptionError(partition)
+        }
         return registers[Int(partition.rawValue)]
     }
 
     func save(_ partition: PartitionID, _ register: Register) {
         let index = Int(partition.rawValue)
-        corruptRegisters.remove(index)
+        partitionsWithCorruptRegister.remove(index)
         registers[index] = register
         active.setRegister(index, register)
     }
@@ -206,28 +210,28 @@ final class StorageView {
     /// Adopts the transaction record that was read from the backend.
     func load(_ register: Register, of partition: Int, parts: Int) {
         registers[partition] = register
-        registerParts[partition] = parts
+        registerPartCounts[partition] = parts
     }
 
     func wipe(_ partition: PartitionID) {
         let index = Int(partition.rawValue)
         states[index] = .empty
         registers[index] = nil
-        corruptRegisters.remove(index)
+        partitionsWithCorruptRegister.remove(index)
         digests[index] = PartitionDigest()
-        unsettled[index] = nil
-        versions.forget(index)
-        prefetcher.wiped(index)
+        deferredLookups[index] = nil
+        cachedVersions.forgetPartition(index)
+        prefetcher.invalidatePartition(index)
         active.wipe(index)
     }
 
     func saveNodeMetadata(_ name: String, _ bytes: [UInt8]?) {
-        active.node.updateValue(bytes, forKey: name)
+        active.nodeMetadata.updateValue(bytes, forKey: name)
     }
 
-    func node(_ name: String) throws(StorageError) -> [UInt8]? {
-        if let staged = active.node[name] { return staged }
-        if let staged = flushing.node[name] { return staged }
+    func nodeMetadata(_ name: String) throws(StorageError) -> [UInt8]? {
+        if let staged = active.nodeMetadata[name] { return staged }
+        if let staged = flushing.nodeMetadata[name] { return staged }
         return try backend.metadata(.node, name)
     }
 
@@ -235,21 +239,21 @@ final class StorageView {
     func recomputeDigest(of partition: PartitionID) throws(StorageError) {
         // Clear the caches, because they may hold the versions of corrupt or missing records, which the new digest does
         // not contain.
-        versions.forget(Int(partition.rawValue))
-        prefetcher.wiped(Int(partition.rawValue))
+        cachedVersions.forgetPartition(Int(partition.rawValue))
+        prefetcher.invalidatePartition(Int(partition.rawValue))
         var digest = PartitionDigest()
-        var request = ScanRequest(partition: partition, limit: BackendLoad.scanRecords, values: false)
+        var request = ScanRequest(partition: partition, limit: BackendRequestLimits.scanRecords, values: false)
         while true {
             let page = try scan(request)
             for entry in page.entries {
                 // A corrupt record is added with the oldest possible version. The digest then differs from those of all
                 // other members, and a leader that compares the digests repairs the record.
-                digest.update(entry.key, from: nil, to: entry.record?.version ?? .zero, seed: seed)
+                digest.update(entry.key, from: nil, to: entry.record?.version ?? .zero, seed: digestSeed)
             }
             guard !page.isLast, let last = page.entries.last else { break }
             request.after = last.key
         }
         digests[Int(partition.rawValue)] = digest
-        unsettled[Int(partition.rawValue)] = nil
+        deferredLookups[Int(partition.rawValue)] = nil
     }
 }

@@ -12,8 +12,8 @@ final class VersionCache {
         /// The hash of the key and its partition; 0 if the entry is empty.
         var tag: UInt64
         var sequence: UInt64
-        var counter: UInt64
-        var node: UInt32
+        var ballotCounter: UInt64
+        var ballotNode: UInt32
     }
 
     /// The mask that selects the first of a tag's two positions.
@@ -25,14 +25,14 @@ final class VersionCache {
     /// The secret key of the hash function, derived from the process's random hash seed.
     private let secret = (UInt64(truncatingIfNeeded: 0.hashValue), UInt64(truncatingIfNeeded: 1.hashValue))
 
-    /// - Parameter places: the number of entries in the table, a power of two; the default takes 4 MiB. Simulations use
-    ///   2: all keys then share the same positions, so evictions are frequent and do not depend on the process's hash
-    ///   seed.
-    init(partitions: Int, places: Int = 1 << 17) {
-        mask = UInt64(places - 2)
-        let pages = calloc(places, MemoryLayout<Entry>.stride)
-        guard let pages else { preconditionFailure("no memory for the versions of keys") }
-        entries = pages.bindMemory(to: Entry.self, capacity: places)
+    /// - Parameter capacity: the number of entries in the table, a power of two; the default takes 4 MiB. Simulations
+    ///   use 2: all keys then share the same positions, so evictions are frequent and do not depend on the process's
+    ///   hash seed.
+    init(partitions: Int, capacity: Int = 1 << 17) {
+        mask = UInt64(capacity - 2)
+        let memory = calloc(capacity, MemoryLayout<Entry>.stride)
+        guard let memory else { preconditionFailure("no memory for the versions of keys") }
+        entries = memory.bindMemory(to: Entry.self, capacity: capacity)
         salts = (0..<partitions).map { UInt64($0) }
         lastSalt = UInt64(partitions)
     }
@@ -56,15 +56,17 @@ final class VersionCache {
 
     func version(_ partition: Int, _ key: Key) -> Version? {
         guard let entry = find(tag(partition, key))?.pointee else { return nil }
-        return Version(ballot: Ballot(counter: entry.counter, node: NodeID(entry.node)), sequence: entry.sequence)
+        return Version(
+            ballot: Ballot(counter: entry.ballotCounter, node: NodeID(entry.ballotNode)), sequence: entry.sequence)
     }
 
     func set(_ partition: Int, _ key: Key, _ version: Version) {
         let tag = tag(partition, key)
         let entry = Entry(
-            tag: tag, sequence: version.sequence, counter: version.ballot.counter, node: version.ballot.node.rawValue)
-        if let place = find(tag) {
-            place.pointee = entry
+            tag: tag, sequence: version.sequence, ballotCounter: version.ballot.counter,
+            ballotNode: version.ballot.node.rawValue)
+        if let existing = find(tag) {
+            existing.pointee = entry
             return
         }
         let first = entries + Int(tag & mask)
@@ -74,7 +76,7 @@ final class VersionCache {
 
     func forget(_ partition: Int, _ key: Key) { find(tag(partition, key))?.pointee.tag = 0 }
 
-    func forget(_ partition: Int) {
+    func forgetPartition(_ partition: Int) {
         lastSalt += 1
         salts[partition] = lastSalt
     }

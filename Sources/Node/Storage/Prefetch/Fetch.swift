@@ -28,7 +28,7 @@ enum BackendRead: Sendable {
             switch self {
             case .record(let partition, let key): return .record(try backend.read(partition, key))
             case .version(let partition, let key): return .version(try backend.version(partition, key))
-            case .page(let request): return .page(try backend.fullScan(request))
+            case .page(let request): return .page(try backend.scanUpToLimit(request))
             }
         } catch {
             return .failure(error)
@@ -43,13 +43,13 @@ extension StorageBackend {
     /// Scans up to the request's limit, even if the backend returns shorter pages. A caller that needs a whole range
     /// fetches one more page each time it retries, so with short pages, its first page could expire from the cache
     /// before the last one arrives.
-    fileprivate func fullScan(_ request: ScanRequest) throws(StorageError) -> ScanStep {
-        var (rest, entries) = (request, [ScanPage.Entry]())
+    fileprivate func scanUpToLimit(_ request: ScanRequest) throws(StorageError) -> ScanStep {
+        var (nextRequest, entries) = (request, [ScanPage.Entry]())
         while true {
-            let page = try checkedScan(rest)
+            let page = try checkedScan(nextRequest)
             entries += page.entries
             guard page.reach != nil, entries.count < request.limit else { return (entries, page.reach) }
-            (rest.after, rest.limit) = (page.reach, request.limit - entries.count)
+            (nextRequest.after, nextRequest.limit) = (page.reach, request.limit - entries.count)
         }
     }
 

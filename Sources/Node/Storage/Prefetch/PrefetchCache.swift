@@ -7,7 +7,7 @@ import KVProtocols
 struct PrefetchCache {
     /// How long a completed read is kept, in milliseconds. This is long enough for the result to still be cached at the
     /// replication protocol's slowest retry.
-    static let lifetime: UInt64 = 2_000
+    static let lifetimeMilliseconds: UInt64 = 2_000
     static let maximumBytes = 16 << 20
     static let maximumEntries = 32_768
     /// The maximum number of flushed changes that are patched into a partition's prefetched scan pages. Sorting more
@@ -16,11 +16,11 @@ struct PrefetchCache {
 
     private var lookups: [[OverlayKey: Fetch]]
     private var pages: [PrefetchedPages]
-    /// The completed reads, oldest first. The responses of the first `evicted` entries have been dropped to free
+    /// The completed reads, oldest first. The responses of the first `evictedCount` entries have been dropped to free
     /// memory. Those entries stay listed so that callers read the backend directly, instead of endlessly prefetching
     /// data that does not fit into the cache.
     private var completed: ArraySlice<(fetch: Fetch, bytes: Int, until: UInt64)> = []
-    private var evicted = 0
+    private var evictedCount = 0
     private(set) var bytes = 0
     private var count = 0
 
@@ -37,7 +37,7 @@ struct PrefetchCache {
     }
 
     mutating func page(for request: ScanRequest) -> PrefetchedPages.Lookup {
-        request.values ? .missing : pages[Int(request.partition.rawValue)].look(for: request)
+        request.values ? .missing : pages[Int(request.partition.rawValue)].findPage(for: request)
     }
 
     mutating func add(_ fetch: Fetch) {
@@ -54,13 +54,13 @@ struct PrefetchCache {
         while bytes > Self.maximumBytes { evictOldest() }
         fetch.finish(with: response)
         let size = response.bytes
-        completed.append((fetch, size, now + Self.lifetime))
+        completed.append((fetch, size, now + Self.lifetimeMilliseconds))
         bytes += size
     }
 
     mutating func expire(now: UInt64) {
         while let first = completed.first, now >= first.until || completed.count > Self.maximumEntries {
-            if evicted == 0 { evictOldest() }
+            if evictedCount == 0 { evictOldest() }
             switch first.fetch.read {
             case .record(let partition, let key), .version(let partition, let key):
                 if lookup(partition, key) === first.fetch { lookups[Int(partition.rawValue)][OverlayKey(key)] = nil }
@@ -68,7 +68,7 @@ struct PrefetchCache {
                 pages[Int(request.partition.rawValue)].remove(first.fetch, for: request)
             }
             completed.removeFirst()
-            (evicted, count) = (evicted - 1, count - 1)
+            (evictedCount, count) = (evictedCount - 1, count - 1)
             if isEmpty { removeAll() }
         }
     }
@@ -76,26 +76,28 @@ struct PrefetchCache {
     mutating func removeAll() { self = PrefetchCache(partitions: pages.count) }
 
     private mutating func evictOldest() {
-        let oldest = completed[completed.startIndex + evicted]
+        let oldest = completed[completed.startIndex + evictedCount]
         oldest.fetch.response = nil
         bytes -= oldest.bytes
-        evicted += 1
+        evictedCount += 1
     }
 
     // MARK: Writes
 
     @inline(__always)
-    mutating func wrote(_ partition: Int, _ key: Key) {
+    mutating func invalidateKey(_ partition: Int, _ key: Key) {
         if !isEmpty { lookups[partition][OverlayKey(key)] = nil }
     }
 
     /// Forgets all reads of the partition.
-    mutating func wiped(_ partition: Int) { (lookups[partition], pages[partition]) = ([:], PrefetchedPages()) }
+    mutating func invalidatePartition(_ partition: Int) {
+        (lookups[partition], pages[partition]) = ([:], PrefetchedPages())
+    }
 
     /// Patches the changes of a completed flush into the prefetched scan pages. Must be called before the flushed
     /// generation is removed from the write buffer.
-    mutating func flushed(_ generation: OverlayGeneration) {
-        for partition in generation.touched where !pages[partition].isEmpty {
+    mutating func applyFlush(_ generation: OverlayGeneration) {
+        for partition in generation.changedPartitions where !pages[partition].isEmpty {
             guard generation.partitions[partition].entries.count <= Self.maximumPatchedChanges else {
                 pages[partition] = PrefetchedPages()
                 continue
@@ -106,7 +108,7 @@ struct PrefetchCache {
                 record.value = []
                 return (key.key, .record(record))
             }
-            if !changes.isEmpty { pages[partition].flushed(changes) }
+            if !changes.isEmpty { pages[partition].recordFlush(changes) }
         }
     }
 }

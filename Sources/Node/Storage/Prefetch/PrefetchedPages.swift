@@ -20,12 +20,12 @@ struct PrefetchedPages {
         let prefix: [UInt8]
         let fetch: Fetch
         /// The changes of each flush since the request that have not been patched into the response yet, oldest first.
-        var flushes: [Changes] = []
+        var unpatchedFlushes: [Changes] = []
     }
 
     /// The maximum number of pages that are examined although they start before the requested key. Such a page may
     /// still cover the request.
-    private static let lookBack = 8
+    private static let maxEarlierPages = 8
 
     /// The pages, in ascending order of `after`.
     private var pages: [Page] = []
@@ -43,42 +43,42 @@ struct PrefetchedPages {
 
     /// Records flushed changes, to be patched into each page.
     /// - Parameter changes: in key order.
-    mutating func flushed(_ changes: Changes) {
-        for index in pages.indices { pages[index].flushes.append(changes) }
+    mutating func recordFlush(_ changes: Changes) {
+        for index in pages.indices { pages[index].unpatchedFlushes.append(changes) }
     }
 
-    mutating func look(for request: ScanRequest) -> Lookup {
-        var earlier = 0
+    mutating func findPage(for request: ScanRequest) -> Lookup {
+        var earlierPageCount = 0
         for index in (0..<count(upTo: request.after)).reversed() {
             let isExact = pages[index].after == request.after
-            if !isExact { earlier += 1 }
-            guard earlier <= Self.lookBack else { break }
+            if !isExact { earlierPageCount += 1 }
+            guard earlierPageCount <= Self.maxEarlierPages else { break }
             guard pages[index].prefix == request.prefix else { continue }
             guard case .page(let stored)? = pages[index].fetch.response else {
                 if isExact { return .unavailable(pages[index].fetch) }
                 continue
             }
             if let after = request.after, let reach = stored.reach, reach <= after { continue }
-            let entries = patched(stored, at: index)
+            let entries = applyFlushes(stored, at: index)
             // A page that starts exactly where the request does is not trimmed, so that verification sees keys that a
             // corrupt backend misplaced.
-            let rest = entries.dropFirst(isExact ? 0 : entries.count(upTo: request.after, by: { $0.key }))
-            let page = Array(rest.prefix(request.limit))
-            return .ready((page, rest.count > page.count ? page.last?.key : stored.reach))
+            let remaining = entries.dropFirst(isExact ? 0 : entries.count(upTo: request.after, by: { $0.key }))
+            let page = Array(remaining.prefix(request.limit))
+            return .ready((page, remaining.count > page.count ? page.last?.key : stored.reach))
         }
         return .missing
     }
 
-    private mutating func patched(_ stored: ScanStep, at index: Int) -> [ScanPage.Entry] {
+    private mutating func applyFlushes(_ stored: ScanStep, at index: Int) -> [ScanPage.Entry] {
         let page = pages[index]
         var entries = stored.entries
-        for changes in page.flushes {
+        for changes in page.unpatchedFlushes {
             let end = stored.reach == nil ? changes.count : changes.count(upTo: stored.reach, by: { $0.key })
             let inRange = changes[..<end].dropFirst(changes.count(upTo: page.after, by: { $0.key }))
             let matching = inRange.filter { $0.key.bytes.starts(with: page.prefix) }
             if !matching.isEmpty { entries = StorageView.merge(Array(matching), over: entries, values: false) }
         }
-        pages[index].flushes = []
+        pages[index].unpatchedFlushes = []
         page.fetch.response = .page((entries, stored.reach))
         return entries
     }

@@ -12,23 +12,23 @@ package final class Prefetcher {
     private(set) var pool: ReaderPool?
     private var scheduler = ReadScheduler()
     private var cache: PrefetchCache
-    private var lookups = ReadLatency()
-    private var scans = ReadLatency()
+    private var lookupLatency = ReadLatency()
+    private var scanLatency = ReadLatency()
     private var misses: [Fetch] = []
     private var now: UInt64 = 0
-    private var checkedAt: UInt64 = 0
-    private var isStarted = false
+    private var lastHangCheckAt: UInt64 = 0
+    private var isPoolStarted = false
     /// Whether a read on the pool hangs. All reads then run inline, so that the event loop blocks too, and peers and
     /// the watchdog detect the problem. Otherwise the node would remain the leader of partitions that it cannot read.
     private var isHung = false
     /// The error that kept the reader threads from starting. If it is set, all reads run inline.
     package private(set) var failure: StorageError?
     /// Whether completed reads stay cached beyond their lifetime, within the limits of the cache.
-    package var keepsReads: Bool = false
+    package var keepsExpiredReads: Bool = false
     /// The number of reads that the pool has completed.
-    package private(set) var completedReads: UInt64 = 0
+    package private(set) var completedReadCount: UInt64 = 0
     /// The number of reads that ran inline although the backend was known to be slow.
-    package private(set) var blockingReads: UInt64 = 0
+    package private(set) var blockingReadCount: UInt64 = 0
     /// The durations of all lookups in the backend since recovery, inline or on the pool.
     private(set) var lookupTimes = DurationHistogram()
 
@@ -40,7 +40,7 @@ package final class Prefetcher {
     /// Enables prefetching. Before this call, during recovery, all reads run inline.
     func enable(driver: WorkerDriver, clock: NodeClock, notify: @escaping @Sendable () -> Void) {
         self.clock = clock
-        (lookups, scans, blockingReads) = (ReadLatency(), ReadLatency(), 0)
+        (lookupLatency, scanLatency, blockingReadCount) = (ReadLatency(), ReadLatency(), 0)
         lookupTimes = DurationHistogram()
         pool = ReaderPool(backend, driver: driver, clock: clock, notify: notify)
     }
@@ -48,12 +48,12 @@ package final class Prefetcher {
     func stop() { pool.take()?.stop() }
 
     /// Whether the backend's lookups are so slow that they should be prefetched.
-    package var isSlow: Bool { lookups.isSlow }
+    package var isSlow: Bool { lookupLatency.isSlow }
     package var hasMisses: Bool { !misses.isEmpty }
-    package var queuedScans: Int { scheduler.queued(in: .scan) }
+    package var queuedScanCount: Int { scheduler.queuedCount(in: .scan) }
 
     /// Whether the lane's queue is so far behind that new work for the lane should be rejected.
-    package func isBacklogged(_ lane: ReadLane) -> Bool { scheduler.backlog(in: lane, now: now) != nil }
+    package func isBacklogged(_ lane: ReadLane) -> Bool { scheduler.lastReadIfBacklogged(in: lane, now: now) != nil }
 
     /// Removes and returns the reads that were not ready since the last call. Every caller that prefetches must call
     /// this.
@@ -69,10 +69,10 @@ package final class Prefetcher {
             if case .record(let record)? = fetch.response { return record }
             if case .failure(let error)? = fetch.response { throw error }
         }
-        if lookups.isSlow { blockingReads += 1 }
-        let began = clock.monotonicNanoseconds()
+        if lookupLatency.isSlow { blockingReadCount += 1 }
+        let startedAt = clock.monotonicNanoseconds()
         let record = try backend.read(partition, key)
-        observeLookup(nanoseconds: clock.monotonicNanoseconds() &- began, bytes: record?.value?.count ?? 0)
+        observeLookup(nanoseconds: clock.monotonicNanoseconds() &- startedAt, bytes: record?.value?.count ?? 0)
         return record
     }
 
@@ -81,24 +81,24 @@ package final class Prefetcher {
             if case .version(let version) = response { return version }
             if case .record(let record) = response { return record?.version }
         }
-        if lookups.isSlow { blockingReads += 1 }
-        let began = clock.monotonicNanoseconds()
+        if lookupLatency.isSlow { blockingReadCount += 1 }
+        let startedAt = clock.monotonicNanoseconds()
         let version = try backend.version(partition, key)
-        observeLookup(nanoseconds: clock.monotonicNanoseconds() &- began, bytes: 0)
+        observeLookup(nanoseconds: clock.monotonicNanoseconds() &- startedAt, bytes: 0)
         return version
     }
 
     private func observeLookup(nanoseconds: UInt64, bytes: Int) {
-        lookups.observeLookup(nanoseconds: nanoseconds, bytes: bytes)
+        lookupLatency.observeLookup(nanoseconds: nanoseconds, bytes: bytes)
         lookupTimes.record(nanoseconds)
     }
 
     /// Reads a page from the backend, bypassing the cache.
     func scan(_ request: ScanRequest) throws(StorageError) -> ScanStep {
-        if scans.isSlow { blockingReads += 1 }
-        let began = clock.monotonicNanoseconds()
+        if scanLatency.isSlow { blockingReadCount += 1 }
+        let startedAt = clock.monotonicNanoseconds()
         let page = try backend.checkedScan(request)
-        scans.observeScan(nanoseconds: clock.monotonicNanoseconds() &- began, entries: page.entries.count)
+        scanLatency.observeScan(nanoseconds: clock.monotonicNanoseconds() &- startedAt, entries: page.entries.count)
         return page
     }
 
@@ -108,9 +108,9 @@ package final class Prefetcher {
     /// unflushed write.
     func prefetch(_ partition: PartitionID, _ key: Key, value: Bool, lane: ReadLane) -> Bool {
         guard let fetch = cache.lookup(partition, key) else {
-            return !begin(value ? .record(partition, key) : .version(partition, key), in: lane)
+            return !scheduleRead(value ? .record(partition, key) : .version(partition, key), in: lane)
         }
-        if value, case .version = fetch.read { return !begin(.record(partition, key), in: lane) }
+        if value, case .version = fetch.read { return !scheduleRead(.record(partition, key), in: lane) }
         if !fetch.isDone { misses.append(fetch) }
         return fetch.isDone
     }
@@ -126,25 +126,25 @@ package final class Prefetcher {
         case .unavailable(let fetch):
             if case .failure(let error)? = fetch.response { throw error }
         case .missing:
-            var longer = request
-            longer.limit = max(request.limit, readAhead)
-            if scans.isSlow, !request.values, begin(.page(longer), in: .scan) { return nil }
+            var readAheadRequest = request
+            readAheadRequest.limit = max(request.limit, readAhead)
+            if scanLatency.isSlow, !request.values, scheduleRead(.page(readAheadRequest), in: .scan) { return nil }
         }
         return try scan(request)
     }
 
     /// Schedules a read on the pool. Returns `false` if the read has to run inline.
-    private func begin(_ read: BackendRead, in lane: ReadLane) -> Bool {
+    private func scheduleRead(_ read: BackendRead, in lane: ReadLane) -> Bool {
         guard let pool, !isHung else { return false }
         do {
-            if !isStarted { try pool.start() }
-            isStarted = true
+            if !isPoolStarted { try pool.start() }
+            isPoolStarted = true
         } catch {
             failure = error
             stop()
             return false
         }
-        if let last = scheduler.backlog(in: lane, now: now) {
+        if let last = scheduler.lastReadIfBacklogged(in: lane, now: now) {
             misses.append(last)
             return true
         }
@@ -157,13 +157,14 @@ package final class Prefetcher {
 
     // MARK: Events
 
-    func collect() {
+    func collectCompletedReads() {
         guard let pool else { return }
         now = clock.monotonicMilliseconds()
         for completion in pool.takeCompleted() {
-            completedReads += 1
+            completedReadCount += 1
             switch completion.response {
-            case .page(let page): scans.observeScan(nanoseconds: completion.nanoseconds, entries: page.entries.count)
+            case .page(let page):
+                scanLatency.observeScan(nanoseconds: completion.nanoseconds, entries: page.entries.count)
             case .record, .version:
                 observeLookup(nanoseconds: completion.nanoseconds, bytes: completion.response.bytes)
             case .failure: break
@@ -175,11 +176,11 @@ package final class Prefetcher {
 
     func tick(now time: UInt64) {
         now = max(now, time)
-        guard isStarted, now >= checkedAt + 20 else { return }
+        guard isPoolStarted, now >= lastHangCheckAt + 20 else { return }
         // Skip the hang check after a pause of the whole process, because the reader threads need a moment to catch up.
-        let wasPaused = now > checkedAt + 500
-        checkedAt = now
-        cache.expire(now: keepsReads ? 0 : now)
+        let wasPaused = now > lastHangCheckAt + 500
+        lastHangCheckAt = now
+        cache.expire(now: keepsExpiredReads ? 0 : now)
         guard !wasPaused, isHung != scheduler.hasHungRead(now: now) else { return }
         isHung.toggle()
         scheduler.abandonAll()
@@ -187,7 +188,7 @@ package final class Prefetcher {
     }
 
     @inline(__always)
-    func wrote(_ partition: Int, _ key: Key) { cache.wrote(partition, key) }
-    func wiped(_ partition: Int) { cache.wiped(partition) }
-    func flushed(_ generation: OverlayGeneration) { cache.flushed(generation) }
+    func invalidateKey(_ partition: Int, _ key: Key) { cache.invalidateKey(partition, key) }
+    func invalidatePartition(_ partition: Int) { cache.invalidatePartition(partition) }
+    func applyFlush(_ generation: OverlayGeneration) { cache.applyFlush(generation) }
 }

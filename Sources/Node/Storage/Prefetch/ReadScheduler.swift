@@ -15,7 +15,7 @@ package enum ReadLane: Int, CaseIterable, Sendable {
     /// The maximum number of the lane's reads in the pool, which is also the lane's share of a saturated disk.
     /// Replication gets the largest share, because every client request causes a lookup on each follower, and followers
     /// that fall behind cause elections.
-    fileprivate var window: Int {
+    fileprivate var maxInFlightReads: Int {
         switch self {
         case .client, .manyKeys: 24
         case .replication: 96
@@ -32,22 +32,22 @@ package enum ReadLane: Int, CaseIterable, Sendable {
 /// Queues backend reads by `ReadLane`, and submits them to the reader pool as each lane's limit allows. Times are in
 /// milliseconds.
 struct ReadScheduler {
-    static let maximumQueued = 32_768
+    static let maxQueuedReads = 32_768
     /// The longest time that a read should be queued. Reads that wait longer would mostly finish after their requests
     /// have timed out.
-    static let maximumDelay: UInt64 = 2_000
+    static let maxQueueDelay: UInt64 = 2_000
 
     private var queues = ReadLane.allCases.map { _ in ArraySlice<(fetch: Fetch, since: UInt64)>() }
     private var running: [UInt64: (fetch: Fetch, lane: ReadLane, since: UInt64)] = [:]
     private var runningCounts = ReadLane.allCases.map { _ in 0 }
     private var lastID: UInt64 = 0
 
-    func queued(in lane: ReadLane) -> Int { queues[lane.rawValue].count }
+    func queuedCount(in lane: ReadLane) -> Int { queues[lane.rawValue].count }
 
     /// Returns the lane's last queued read if the lane is too far behind to accept more reads; otherwise `nil`.
-    func backlog(in lane: ReadLane, now: UInt64) -> Fetch? {
+    func lastReadIfBacklogged(in lane: ReadLane, now: UInt64) -> Fetch? {
         guard let first = queues[lane.rawValue].first,
-            queued(in: lane) >= Self.maximumQueued || now > first.since + Self.maximumDelay
+            queuedCount(in: lane) >= Self.maxQueuedReads || now > first.since + Self.maxQueueDelay
         else { return nil }
         return queues[lane.rawValue].last?.fetch
     }
@@ -56,14 +56,14 @@ struct ReadScheduler {
 
     mutating func add(_ fetch: Fetch, to lane: ReadLane, pool: ReaderPool, now: UInt64) {
         queues[lane.rawValue].append((fetch, now))
-        fill(lane, pool: pool, now: now)
+        submitQueuedReads(lane, pool: pool, now: now)
     }
 
     /// Removes a completed read, submits the next queued reads of its lane, and returns the completed read's `Fetch`.
     mutating func complete(_ id: UInt64, pool: ReaderPool, now: UInt64) -> Fetch? {
         guard let read = running.removeValue(forKey: id) else { return nil }
         runningCounts[read.lane.rawValue] -= 1
-        fill(read.lane, pool: pool, now: now)
+        submitQueuedReads(read.lane, pool: pool, now: now)
         return read.fetch
     }
 
@@ -74,8 +74,8 @@ struct ReadScheduler {
         queues = queues.map { _ in [] }
     }
 
-    private mutating func fill(_ lane: ReadLane, pool: ReaderPool, now: UInt64) {
-        while runningCounts[lane.rawValue] < lane.window, let next = queues[lane.rawValue].popFirst() {
+    private mutating func submitQueuedReads(_ lane: ReadLane, pool: ReaderPool, now: UInt64) {
+        while runningCounts[lane.rawValue] < lane.maxInFlightReads, let next = queues[lane.rawValue].popFirst() {
             lastID += 1
             running[lastID] = (next.fetch, lane, now)
             runningCounts[lane.rawValue] += 1

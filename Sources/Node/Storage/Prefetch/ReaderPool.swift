@@ -27,7 +27,7 @@ final class ReaderPool: Sendable {
     private let threads = Mutex<[WorkerThread]>([])
     /// The semaphore that is signalled once per queued read. A semaphore wakes one thread, whereas a `Monitor` would
     /// wake them all.
-    private let work = DispatchSemaphore(value: 0)
+    private let readQueued = DispatchSemaphore(value: 0)
 
     /// - Parameter notify: called on a reader thread when `takeCompleted` has something to return.
     init(_ backend: any StorageBackend, driver: WorkerDriver, clock: NodeClock, notify: @escaping @Sendable () -> Void)
@@ -39,13 +39,13 @@ final class ReaderPool: Sendable {
     }
 
     /// The number of reads that no thread has taken yet.
-    var queued: Int { state.locked { $0.queue.count } }
+    var queuedCount: Int { state.locked { $0.queue.count } }
 
     /// Starts the threads that are not running yet.
     func start() throws(StorageError) {
         while driver == .threads, threads.locked({ $0.count }) < Self.threadCount {
             let thread = try WorkerThread("kv-reader") { [self] in
-                repeat { work.wait() } while run(at: 0)
+                repeat { readQueued.wait() } while runQueuedRead(at: 0)
             }
             threads.locked { $0.append(thread) }
         }
@@ -53,18 +53,19 @@ final class ReaderPool: Sendable {
 
     func submit(_ read: BackendRead, id: UInt64) {
         state.locked { $0.queue.append((id, read)) }
-        work.signal()
+        readQueued.signal()
     }
 
     /// Runs the queued read at this position. Returns `false` if there is none.
     @discardableResult
-    func run(at index: Int) -> Bool {
+    func runQueuedRead(at index: Int) -> Bool {
         guard let job = state.locked({ index < $0.queue.count ? $0.queue.remove(at: index) : nil }) else {
             return false
         }
-        let began = clock.monotonicNanoseconds()
+        let startedAt = clock.monotonicNanoseconds()
         let response = job.read.run(on: backend)
-        let completion = Completion(id: job.id, response: response, nanoseconds: clock.monotonicNanoseconds() &- began)
+        let completion = Completion(
+            id: job.id, response: response, nanoseconds: clock.monotonicNanoseconds() &- startedAt)
         let isFirst = state.locked { state in
             state.completed.append(completion)
             return state.completed.count == 1
@@ -84,7 +85,7 @@ final class ReaderPool: Sendable {
     func stop() {
         state.locked { $0.queue = [] }
         threads.locked { threads in
-            for _ in threads { work.signal() }
+            for _ in threads { readQueued.signal() }
             for thread in threads { thread.join() }
             threads = []
         }

@@ -13,7 +13,7 @@ struct BackendCheck {
     private let backend: any StorageBackend
     private let seed: UInt64
     /// The number of records; `nil` if the backend only estimates it.
-    private let count: UInt64?
+    private let exactRecordCount: UInt64?
 
     /// Creates the check, if the backend supports it.
     /// - Parameter seed: the hash key with which the stored digests were computed.
@@ -25,7 +25,7 @@ struct BackendCheck {
         guard capabilities.atomicBatches, capabilities.durable, capabilities.orderedScan else { return nil }
         let statistics = try backend.statistics()
         guard statistics.keys <= BackendCheck.maximumRecords else { return nil }
-        count = statistics.isKeyCountExact ? statistics.keys : nil
+        exactRecordCount = statistics.isKeyCountExact ? statistics.keys : nil
         self.backend = backend
         self.seed = seed
     }
@@ -34,14 +34,15 @@ struct BackendCheck {
     /// - Parameter digests: the digest of each partition; `nil` for a partition that has no digest to compare with.
     /// - Throws: `.damaged` if the backend has records that it does not list, or lists records out of order. Such a
     ///   backend cannot find all its records, and may misplace new ones too.
-    func changed(_ digests: [PartitionDigest?]) throws(StorageError) -> Set<Int> {
-        var changed: Set<Int> = []
-        var listed: UInt64 = 0
+    func findMismatchedPartitions(_ digests: [PartitionDigest?]) throws(StorageError) -> Set<Int> {
+        var mismatched: Set<Int> = []
+        var listedCount: UInt64 = 0
         var isComplete = true
         // An estimated count can be far too low, so stop at the limit. The scrub checks the remaining partitions.
-        for (partition, digest) in digests.enumerated() where count != nil || listed <= BackendCheck.maximumRecords {
+        for (partition, digest) in digests.enumerated()
+        where exactRecordCount != nil || listedCount <= BackendCheck.maximumRecords {
             var isReadable = true
-            let found = try list(PartitionID(UInt16(partition)), &listed, &isReadable)
+            let found = try computeDigest(PartitionID(UInt16(partition)), &listedCount, &isReadable)
             // Tolerate an unreadable partition, because this node may have the last copy of the remaining records.
             // Later reads of the unreadable part report their own errors.
             guard isReadable else {
@@ -49,19 +50,19 @@ struct BackendCheck {
                 continue
             }
             if let found, digest == nil || digest == found { continue }
-            changed.insert(partition)
+            mismatched.insert(partition)
         }
-        if let count, isComplete, listed != count { throw BackendCheck.corrupt }
-        return changed
+        if let exactRecordCount, isComplete, listedCount != exactRecordCount { throw BackendCheck.corruptionError }
+        return mismatched
     }
 
     /// Scans a partition, and returns the digest of its records; `nil` if any record lacks a version. Adds the number
-    /// of records to `listed`. If the scan reports corruption, clears `isReadable` and returns `nil`.
-    private func list(
-        _ partition: PartitionID, _ listed: inout UInt64, _ isReadable: inout Bool
+    /// of records to `listedCount`. If the scan reports corruption, clears `isReadable` and returns `nil`.
+    private func computeDigest(
+        _ partition: PartitionID, _ listedCount: inout UInt64, _ isReadable: inout Bool
     ) throws(StorageError) -> PartitionDigest? {
         var digest: PartitionDigest? = PartitionDigest()
-        var request = ScanRequest(partition: partition, limit: BackendLoad.scanRecords, values: false)
+        var request = ScanRequest(partition: partition, limit: BackendRequestLimits.scanRecords, values: false)
         while true {
             let page: ScanPage
             do throws(StorageError) {
@@ -70,9 +71,9 @@ struct BackendCheck {
                 isReadable = false
                 return nil
             }
-            listed += UInt64(page.entries.count)
+            listedCount += UInt64(page.entries.count)
             for entry in page.entries {
-                if let last = request.after, entry.key <= last { throw BackendCheck.corrupt }
+                if let last = request.after, entry.key <= last { throw BackendCheck.corruptionError }
                 request.after = entry.key
                 guard let version = entry.record?.version else {
                     digest = nil
@@ -84,7 +85,7 @@ struct BackendCheck {
         }
     }
 
-    private static let corrupt = StorageError(
+    private static let corruptionError = StorageError(
         .damaged,
         """
         the backend cannot find some of its own records because its files were modified; restore the data \

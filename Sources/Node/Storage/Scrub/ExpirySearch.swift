@@ -7,34 +7,34 @@ import KVProtocols
 /// after startup, and then those whose earliest expiry has passed. The search pauses much longer than it works, however
 /// slow the backend is. A round is one visit to every partition.
 ///
-/// `@unchecked Sendable`: only the thread that runs the steps touches `partition`, `after`, `earliest` and
-/// `pauseMilliseconds`; `thread` is set before `init` returns; all other mutable state is behind the monitor.
+/// `@unchecked Sendable`: only the thread that runs the steps touches `partition`, `lastScannedKey`, `earliestExpiry`
+/// and `pauseMilliseconds`; `thread` is set before `init` returns; all other mutable state is behind the monitor.
 final class ExpirySearch: StorageWorker, @unchecked Sendable {
     private struct State {
         var isStopping = false
         /// For each partition, the earliest time at which a value may expire, in milliseconds since 1970.
-        var dueAt: [UInt64]
+        var earliestExpiries: [UInt64]
     }
 
     /// The pause after each page, as a multiple of the time that the page took.
     private static let pauseFactor = 20
-    private static let minimumPause = 10
+    private static let minimumPauseMilliseconds = 10
     /// The pause between two rounds. Without it, the search would spin while no partition has expired values.
-    private static let pauseBetweenRounds = 1_000
-    private static let page = 128
+    private static let roundPauseMilliseconds = 1_000
+    private static let pageSize = 128
     /// The page size for backends that examine all keys for each page.
-    private static let unorderedPage = BackendLoad.scanRecords
+    private static let unorderedPageSize = BackendRequestLimits.scanRecords
 
     private let backend: any StorageBackend
     private let monitor: Monitor<State>
     private let clock: NodeClock
     private let report: @Sendable (StorageEvent) -> Void
     private var partition = 0
-    private var after: Key?
+    private var lastScannedKey: Key?
     /// The earliest expiry in the partition's pages so far.
-    private var earliest: UInt64 = .max
+    private var earliestExpiry: UInt64 = .max
     /// Milliseconds until the next step.
-    private var pauseMilliseconds = minimumPause
+    private var pauseMilliseconds = minimumPauseMilliseconds
     /// The search's thread; `nil` if the caller runs the steps.
     private var thread: WorkerThread?
 
@@ -45,15 +45,17 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
         self.backend = backend
         self.clock = clock
         self.report = report
-        monitor = Monitor(State(dueAt: [UInt64](repeating: 0, count: partitions)))
+        monitor = Monitor(State(earliestExpiries: [UInt64](repeating: 0, count: partitions)))
         if driver == .threads { thread = try WorkerThread("kv-expiry") { [self] in run() } }
     }
 
     /// Schedules a search of a partition in which the backend has stored a value with an expiry. May be called from any
     /// thread.
     /// - Parameter time: the earliest time for the search, in milliseconds since 1970.
-    func mark(_ partition: PartitionID, dueAt time: UInt64 = 0) {
-        monitor.look { $0.dueAt[Int(partition.rawValue)] = min($0.dueAt[Int(partition.rawValue)], time) }
+    func scheduleSearch(_ partition: PartitionID, at time: UInt64 = 0) {
+        monitor.withState {
+            $0.earliestExpiries[Int(partition.rawValue)] = min($0.earliestExpiries[Int(partition.rawValue)], time)
+        }
     }
 
     /// Stops the thread after the current page. Repeating the call is harmless.
@@ -63,59 +65,60 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
     }
 
     func step() -> WorkerStep {
-        guard let count = monitor.look({ $0.isStopping ? nil : $0.dueAt.count }) else { return .ended }
-        if after == nil {
+        guard let count = monitor.withState({ $0.isStopping ? nil : $0.earliestExpiries.count }) else { return .ended }
+        if lastScannedKey == nil {
             // If the partition is scheduled again from now on, it is searched in the next round, whether or not this
             // round sees its new values.
             let now: UInt64 = clock.wallMilliseconds()
-            let isDue: Bool = monitor.look { state in
-                guard state.dueAt[partition] <= now else { return false }
-                state.dueAt[partition] = .max
+            let mayHaveExpiredValues: Bool = monitor.withState { state in
+                guard state.earliestExpiries[partition] <= now else { return false }
+                state.earliestExpiries[partition] = .max
                 return true
             }
-            guard isDue else { return leavePartition(of: count) }
-            earliest = .max
+            guard mayHaveExpiredValues else { return advanceToNextPartition(partitionCount: count) }
+            earliestExpiry = .max
         }
-        let began = clock.monotonicNanoseconds()
+        let startedAt = clock.monotonicNanoseconds()
         let result: ScanPage
         do {
-            let limit = backend.capabilities.orderedScan ? ExpirySearch.page : ExpirySearch.unorderedPage
+            let limit = backend.capabilities.orderedScan ? ExpirySearch.pageSize : ExpirySearch.unorderedPageSize
             result = try backend.scan(
-                ScanRequest(partition: PartitionID(UInt16(partition)), after: after, limit: limit, values: false))
+                ScanRequest(
+                    partition: PartitionID(UInt16(partition)), after: lastScannedKey, limit: limit, values: false))
         } catch {
             if error.code == .poisoned || error.code == .closed { return .ended }
             // The scrub reports unreadable records; the rest of the partition is searched in another round.
-            mark(PartitionID(UInt16(partition)))
-            return leavePartition(of: count)
+            scheduleSearch(PartitionID(UInt16(partition)))
+            return advanceToNextPartition(partitionCount: count)
         }
-        look(at: result)
+        reportExpiredKeys(in: result)
         pauseMilliseconds = max(
-            ExpirySearch.minimumPause,
-            Int((clock.monotonicNanoseconds() - began) / 1_000_000) * ExpirySearch.pauseFactor
+            ExpirySearch.minimumPauseMilliseconds,
+            Int((clock.monotonicNanoseconds() - startedAt) / 1_000_000) * ExpirySearch.pauseFactor
         )
-        after = result.isLast ? nil : result.entries.last?.key
-        if after == nil {
-            mark(PartitionID(UInt16(partition)), dueAt: earliest)
-            _ = leavePartition(of: count)
+        lastScannedKey = result.isLast ? nil : result.entries.last?.key
+        if lastScannedKey == nil {
+            scheduleSearch(PartitionID(UInt16(partition)), at: earliestExpiry)
+            _ = advanceToNextPartition(partitionCount: count)
         }
         return .retryLater
     }
 
-    private func look(at page: ScanPage) {
+    private func reportExpiredKeys(in page: ScanPage) {
         let now = clock.wallMilliseconds()
         var expiredKeys: [Key] = []
         for entry in page.entries {
             guard let record = entry.record, !record.isTombstone, record.expiresAt != 0 else { continue }
-            earliest = min(earliest, record.expiresAt)
+            earliestExpiry = min(earliestExpiry, record.expiresAt)
             if record.expiresAt <= now { expiredKeys.append(entry.key) }
         }
         if !expiredKeys.isEmpty { report(.expired(PartitionID(UInt16(partition)), expiredKeys)) }
     }
 
-    private func leavePartition(of count: Int) -> WorkerStep {
-        after = nil
+    private func advanceToNextPartition(partitionCount count: Int) -> WorkerStep {
+        lastScannedKey = nil
         partition = (partition + 1) % count
-        if partition == 0 { pauseMilliseconds = ExpirySearch.pauseBetweenRounds }
+        if partition == 0 { pauseMilliseconds = ExpirySearch.roundPauseMilliseconds }
         return partition == 0 ? .retryLater : .worked
     }
 

@@ -5,8 +5,8 @@ import KVProtocols
 /// The scrub is kept in the background by its rate limit, not by a low thread priority, because a thread that seldom
 /// gets a CPU would hold the backend's locks while it waits for a CPU.
 ///
-/// `@unchecked Sendable`: only the thread that runs the steps touches `scrubber`, `delay` and `hasEnded`; `thread` is
-/// set before `init` returns; all other mutable state is behind the monitor.
+/// `@unchecked Sendable`: only the thread that runs the steps touches `scrubber`, `delayMilliseconds` and `hasEnded`;
+/// `thread` is set before `init` returns; all other mutable state is behind the monitor.
 final class ScrubThread: StorageWorker, @unchecked Sendable {
     private struct State {
         var isStopping = false
@@ -18,7 +18,7 @@ final class ScrubThread: StorageWorker, @unchecked Sendable {
     private let clock: @Sendable () -> UInt64
     private var scrubber: Scrubber
     /// How long until the next step, in milliseconds.
-    private var delay: UInt64 = 0
+    private var delayMilliseconds: UInt64 = 0
     private var hasEnded = false
     /// The scrub's thread; `nil` if the caller runs the steps.
     private var thread: WorkerThread?
@@ -34,7 +34,7 @@ final class ScrubThread: StorageWorker, @unchecked Sendable {
     }
 
     /// The statistics as of the last step.
-    var metrics: ScrubMetrics { monitor.look { $0.metrics } }
+    var metrics: ScrubMetrics { monitor.withState { $0.metrics } }
 
     /// Pauses reading after the current page, or resumes it.
     func setPaused(_ isPaused: Bool) {
@@ -48,15 +48,15 @@ final class ScrubThread: StorageWorker, @unchecked Sendable {
     }
 
     func step() -> WorkerStep {
-        let (isStopping, isPaused) = monitor.look { ($0.isStopping, $0.isPaused) }
+        let (isStopping, isPaused) = monitor.withState { ($0.isStopping, $0.isPaused) }
         if isStopping || hasEnded { return .ended }
         if isPaused { return .idle }
         switch scrubber.step(now: clock()) {
         case .worked:
-            monitor.look { [metrics = scrubber.metrics] in $0.metrics = metrics }
+            monitor.withState { [metrics = scrubber.metrics] in $0.metrics = metrics }
             return .worked
         case .wait(let milliseconds):
-            delay = milliseconds
+            delayMilliseconds = milliseconds
             return .retryLater
         case .ended:
             hasEnded = true
@@ -69,6 +69,6 @@ final class ScrubThread: StorageWorker, @unchecked Sendable {
     }
 
     func waitForRetry() {
-        _ = monitor.wait(milliseconds: Int(min(delay, 60_000))) { $0.isStopping ? () : nil }
+        _ = monitor.wait(milliseconds: Int(min(delayMilliseconds, 60_000))) { $0.isStopping ? () : nil }
     }
 }

@@ -11,7 +11,7 @@ struct Scrubber {
         /// The rate limit. Must be greater than 0.
         var bytesPerSecond: Int
         /// The minimum time from the beginning of one pass to the next, in milliseconds.
-        var passMilliseconds: UInt64
+        var passIntervalMilliseconds: UInt64
     }
 
     enum Step: Equatable {
@@ -35,21 +35,21 @@ struct Scrubber {
     private let report: @Sendable (StorageEvent) -> Void
 
     private var partition: Int
-    private var after: Key?
+    private var lastScannedKey: Key?
     /// The partition's stored digest, read before its first page.
-    private var stored: [UInt8]?
+    private var storedDigestAtStart: [UInt8]?
     /// The digest of the records read so far in the partition; `nil` before the first page, and if the digest can't be
     /// compared.
-    private var digest: PartitionDigest?
-    private var hasBegun = false
+    private var computedDigest: PartitionDigest?
+    private var hasBegunPartition = false
     /// The number of entries that remain to be read one by one, because the page that contains them could not be read.
     private var remainingSingleReads = 0
     /// The average cost of a record on the last page.
     private var meanCost = Scrubber.recordCost
     /// The earliest time at which the rate limit allows further reading.
-    private var readyAt: UInt64 = 0
-    private var passSince: UInt64?
-    private var atPassStart = ScrubMetrics()
+    private var nextReadAt: UInt64 = 0
+    private var passStartedAt: UInt64?
+    private var metricsAtPassStart = ScrubMetrics()
     private(set) var metrics = ScrubMetrics()
 
     /// - Parameters:
@@ -69,40 +69,41 @@ struct Scrubber {
         self.report = report
         partition = first
         metrics.partitions = partitions
-        atPassStart = metrics
+        metricsAtPassStart = metrics
     }
 
     /// Reads one page if the rate limit allows it now. `now` is in milliseconds, by a monotonic clock.
     mutating func step(now: UInt64) -> Step {
-        guard now >= readyAt else { return .wait(readyAt - now) }
-        if passSince == nil {
-            passSince = now
-            atPassStart = metrics
+        guard now >= nextReadAt else { return .wait(nextReadAt - now) }
+        if passStartedAt == nil {
+            passStartedAt = now
+            metricsAtPassStart = metrics
         }
         do {
-            if !hasBegun { try beginPartition() }
+            if !hasBegunPartition { try beginPartition() }
             var cost: Int
             if remainingSingleReads > 0 {
                 remainingSingleReads -= 1
-                cost = try readSingle(now: now)
+                cost = try readSingleRecord(now: now)
             } else {
                 cost = try readPage(now: now)
             }
             cost = max(cost, Scrubber.recordCost)
-            readyAt = max(readyAt, now + UInt64((cost * 1000 + limits.bytesPerSecond - 1) / limits.bytesPerSecond))
+            nextReadAt = max(
+                nextReadAt, now + UInt64((cost * 1000 + limits.bytesPerSecond - 1) / limits.bytesPerSecond))
             return .worked
         } catch {
             guard error.isTemporary else { return .ended }
             // An unavailable store is not evidence of corruption, so the partition is read again later.
-            (hasBegun, after, remainingSingleReads) = (false, nil, 0)
-            readyAt = now + Scrubber.retryMilliseconds
+            (hasBegunPartition, lastScannedKey, remainingSingleReads) = (false, nil, 0)
+            nextReadAt = now + Scrubber.retryMilliseconds
             return .wait(Scrubber.retryMilliseconds)
         }
     }
 
     // MARK: Reading
 
-    private var id: PartitionID { PartitionID(UInt16(partition)) }
+    private var partitionID: PartitionID { PartitionID(UInt16(partition)) }
 
     /// The number of records that the rate limit allows in an eighth of a second.
     private var pageLimit: Int {
@@ -115,7 +116,7 @@ struct Scrubber {
         let limit = pageLimit
         let page: ScanPage
         do throws(StorageError) {
-            page = try backend.scan(ScanRequest(partition: id, after: after, limit: limit))
+            page = try backend.scan(ScanRequest(partition: partitionID, after: lastScannedKey, limit: limit))
         } catch {
             try throwIfUnavailable(error)
             // Only reading the entries one by one shows which key is corrupt.
@@ -124,11 +125,11 @@ struct Scrubber {
         }
         var cost = 0
         for entry in page.entries {
-            cost += Scrubber.recordCost + count(entry.key, entry.record)
+            cost += Scrubber.recordCost + addToMetrics(entry.key, entry.record)
             if let record = entry.record, record.isIntact(for: entry.key) {
-                digest?.update(entry.key, from: nil, to: record.version, seed: seed)
+                computedDigest?.update(entry.key, from: nil, to: record.version, seed: seed)
             } else {
-                digest = nil
+                computedDigest = nil
                 _ = try verify(entry.key)
             }
         }
@@ -143,9 +144,10 @@ struct Scrubber {
     private mutating func checkLookups(of page: ScanPage) throws(StorageError) {
         for entry in page.entries where entry.record?.isIntact(for: entry.key) == true {
             do throws(StorageError) {
-                guard try backend.version(id, entry.key) == nil else { continue }
+                guard try backend.version(partitionID, entry.key) == nil else { continue }
                 let request = ScanRequest(
-                    partition: id, after: after, limit: 2 * Scrubber.maximumPageRecords, values: false)
+                    partition: partitionID, after: lastScannedKey, limit: 2 * Scrubber.maximumPageRecords, values: false
+                )
                 report(.unreachable(entry.key, request))
                 return
             } catch {
@@ -156,24 +158,24 @@ struct Scrubber {
     }
 
     /// Finds the next key without reading its value, and then reads its record.
-    private mutating func readSingle(now: UInt64) throws(StorageError) -> Int {
+    private mutating func readSingleRecord(now: UInt64) throws(StorageError) -> Int {
         let page: ScanPage
         do throws(StorageError) {
-            page = try backend.scan(ScanRequest(partition: id, after: after, limit: 1, values: false))
+            page = try backend.scan(ScanRequest(partition: partitionID, after: lastScannedKey, limit: 1, values: false))
         } catch {
             try throwIfUnavailable(error)
             // Not even the keys can be read, so the scrub cannot continue past this position.
             metrics.unreadable += 1
-            report(.unreadable(id, error))
-            digest = nil
-            try leavePartition(now: now)
+            report(.unreadable(partitionID, error))
+            computedDigest = nil
+            try finishPartition(now: now)
             return 0
         }
         var cost = 0
         if let key = page.entries.first?.key {
             let record = try verify(key)
-            cost = Scrubber.recordCost + count(key, record)
-            digest?.update(key, from: nil, to: record?.version, seed: seed)
+            cost = Scrubber.recordCost + addToMetrics(key, record)
+            computedDigest?.update(key, from: nil, to: record?.version, seed: seed)
         }
         try advance(page, now: now)
         return cost
@@ -183,17 +185,17 @@ struct Scrubber {
     /// reported as corrupt only if this read fails too.
     private mutating func verify(_ key: Key) throws(StorageError) -> Record? {
         do throws(StorageError) {
-            return try backend.read(id, key)
+            return try backend.read(partitionID, key)
         } catch {
             try throwIfUnavailable(error)
-            digest = nil
+            computedDigest = nil
             metrics.corrupt += 1
-            report(.corruptRecord(id, key, error))
+            report(.corruptRecord(partitionID, key, error))
             return nil
         }
     }
 
-    private mutating func count(_ key: Key, _ record: Record?) -> Int {
+    private mutating func addToMetrics(_ key: Key, _ record: Record?) -> Int {
         guard let record else { return 0 }
         let bytes = key.bytes.count + (record.value?.count ?? 0)
         metrics.records += 1
@@ -208,26 +210,26 @@ struct Scrubber {
     // MARK: Passes
 
     private mutating func beginPartition() throws(StorageError) {
-        hasBegun = true
+        hasBegunPartition = true
         do throws(StorageError) {
-            _ = try backend.metadata(.partition(id), StorageCheckpoint.stateName)
-            if !isFlushing() { _ = try BackendRegister.read(backend, id) }
+            _ = try backend.metadata(.partition(partitionID), StorageCheckpoint.stateName)
+            if !isFlushing() { _ = try BackendRegister.readParts(backend, partitionID) }
         } catch {
             try throwIfUnavailable(error)
-            report(.corruptState(id, error))
+            report(.corruptState(partitionID, error))
         }
-        digest = PartitionDigest()
-        stored = try storedDigest()
+        computedDigest = PartitionDigest()
+        storedDigestAtStart = try storedDigest()
     }
 
     /// Reads the partition's stored digest. An unreadable digest is not reported as corrupt, because it is recomputed
     /// when the data directory is opened.
     private mutating func storedDigest() throws(StorageError) -> [UInt8]? {
         do throws(StorageError) {
-            return try backend.metadata(.partition(id), StorageCheckpoint.digestName)
+            return try backend.metadata(.partition(partitionID), StorageCheckpoint.digestName)
         } catch {
             try throwIfUnavailable(error)
-            digest = nil
+            computedDigest = nil
             return nil
         }
     }
@@ -236,41 +238,45 @@ struct Scrubber {
     /// and after the records were read, the two must be equal, unless records are missing or have reappeared. A flush
     /// that begins from now on can't affect the records already read.
     private mutating func compareDigests() throws(StorageError) {
-        guard digest != nil, !isFlushing() else { return report(.unverified(id)) }
-        let now = try storedDigest()
-        guard let digest, now == stored else { return report(.unverified(id)) }
+        guard computedDigest != nil, !isFlushing() else { return report(.unverified(partitionID)) }
+        let storedDigestAtEnd = try storedDigest()
+        guard let computedDigest, storedDigestAtEnd == storedDigestAtStart else {
+            return report(.unverified(partitionID))
+        }
         // A missing digest means that the partition was never written.
-        let expected = now.map { $0.withUnsafeBytes { DigestCodec.decode($0) } } ?? .some(PartitionDigest())
-        guard case .some(.some(let expected)) = expected else { return report(.unverified(id)) }
-        if expected != digest { report(.inconsistent(id)) }
+        let expected =
+            storedDigestAtEnd.map { $0.withUnsafeBytes { DigestCodec.decode($0) } } ?? .some(PartitionDigest())
+        guard case .some(.some(let expected)) = expected else { return report(.unverified(partitionID)) }
+        if expected != computedDigest { report(.inconsistent(partitionID)) }
     }
 
     private mutating func advance(_ page: ScanPage, now: UInt64) throws(StorageError) {
         if let last = page.entries.last, !page.isLast {
-            after = last.key
+            lastScannedKey = last.key
         } else {
-            try leavePartition(now: now)
+            try finishPartition(now: now)
         }
     }
 
-    private mutating func leavePartition(now: UInt64) throws(StorageError) {
+    private mutating func finishPartition(now: UInt64) throws(StorageError) {
         try compareDigests()
-        hasBegun = false
-        after = nil
+        hasBegunPartition = false
+        lastScannedKey = nil
         remainingSingleReads = 0
         partition = (partition + 1) % metrics.partitions
         metrics.partitionsDone += 1
         guard metrics.partitionsDone == metrics.partitions else { return }
         metrics.partitionsDone = 0
         metrics.passes += 1
-        let since = passSince ?? now
-        passSince = nil
-        readyAt = since + limits.passMilliseconds
+        let startedAt = passStartedAt ?? now
+        passStartedAt = nil
+        nextReadAt = startedAt + limits.passIntervalMilliseconds
         report(
             .scrubbed(
                 ScrubPass(
-                    records: metrics.records - atPassStart.records, bytes: metrics.bytes - atPassStart.bytes,
-                    corrupt: metrics.corrupt - atPassStart.corrupt,
-                    unreadable: metrics.unreadable - atPassStart.unreadable, milliseconds: now - since)))
+                    records: metrics.records - metricsAtPassStart.records,
+                    bytes: metrics.bytes - metricsAtPassStart.bytes,
+                    corrupt: metrics.corrupt - metricsAtPassStart.corrupt,
+                    unreadable: metrics.unreadable - metricsAtPassStart.unreadable, milliseconds: now - startedAt)))
     }
 }

@@ -12,77 +12,78 @@ import Synchronization
 public final class Ballast: Sendable {
     /// A measurement of the disk's size and free space.
     struct Measurement {
-        let volume: UInt64
+        let volumeBytes: UInt64
         let freeBytes: Int
-        let freeFiles: UInt64
+        let freeInodes: UInt64
         /// The full size of the ballast.
         let ballastBytes: Int
 
         /// Whether a shortage of inodes, and not of bytes, keeps the ballast from being restored.
-        var hasFewFiles: Bool { freeFiles < 64 && freeBytes >= 2 * ballastBytes }
+        var isShortOfInodes: Bool { freeInodes < 64 && freeBytes >= 2 * ballastBytes }
     }
 
     /// The number of files that one call of `freeSome` removes.
     private static let filesPerStep = 4
 
-    let pieceBytes: Int
+    let fileBytes: Int
     private let disk: any StorageDisk
     private let path: String
     /// Held while files are created or removed.
     private let fileMutex = Mutex(())
-    private let short = Atomic<Bool>(false)
-    private let halfUsed = Atomic<Bool>(false)
-    private let presentPieces = Atomic<Int>(0)
-    private let missingPieces: Atomic<Int> = Atomic(0)
-    private let unflushedLimit = Atomic<Int>(.max)
+    private let shortageFlag = Atomic<Bool>(false)
+    private let halfUsedFlag = Atomic<Bool>(false)
+    private let presentFileCount = Atomic<Int>(0)
+    private let missingFileCount: Atomic<Int> = Atomic(0)
+    private let unflushedByteLimit = Atomic<Int>(.max)
     private let unflushedFileLimit = Atomic<Int>(.max)
-    private let measured = Mutex<Measurement?>(nil)
+    private let lockedMeasurement = Mutex<Measurement?>(nil)
 
-    init(_ disk: any StorageDisk, directory: String, pieceBytes: Int = Reserves.standardUnit) {
+    init(_ disk: any StorageDisk, directory: String, fileBytes: Int = Reserves.defaultUnitBytes) {
         self.disk = disk
-        self.pieceBytes = pieceBytes
+        self.fileBytes = fileBytes
         path = "\(directory)/.kv/ballast"
     }
 
     /// Whether the disk counts as full, because part of the ballast has been used and the disk does not yet have enough
     /// free space again. This state persists across restarts. While it is set, writes that only add data should be
     /// rejected.
-    public var isShort: Bool { short.load(ordering: .relaxed) }
+    public var isShort: Bool { shortageFlag.load(ordering: .relaxed) }
 
     /// Whether half of the ballast has been used, so that the rest is reserved for deletes.
-    public var isHalfUsed: Bool { halfUsed.load(ordering: .relaxed) }
+    public var isHalfUsed: Bool { halfUsedFlag.load(ordering: .relaxed) }
 
     /// The size of the ballast files that were removed and have not been restored.
-    var usedBytes: Int { missingPieces.load(ordering: .relaxed) * pieceBytes }
+    var usedBytes: Int { missingFileCount.load(ordering: .relaxed) * fileBytes }
 
     /// The size of the ballast files that exist.
-    var presentBytes: Int { presentPieces.load(ordering: .relaxed) * pieceBytes }
+    var presentBytes: Int { presentFileCount.load(ordering: .relaxed) * fileBytes }
 
     /// How many bytes of writes may be waiting for the journal and the backend, as of the last `measureFreeSpace`.
     ///
     /// Accepted writes cannot be withdrawn. If the disk filled up while many of them were queued, they would use all of
     /// the ballast, and leave nothing for deletes and elections. The limit therefore shrinks with the free space.
-    var maximumUnflushedBytes: Int { unflushedLimit.load(ordering: .relaxed) }
+    var maximumUnflushedBytes: Int { unflushedByteLimit.load(ordering: .relaxed) }
 
     /// Like `maximumUnflushedBytes`, but limits the number of records, for a backend that needs an inode for each.
     var maximumUnflushedFiles: Int { unflushedFileLimit.load(ordering: .relaxed) }
 
-    var space: Measurement? { measured.locked { $0 } }
+    var lastMeasurement: Measurement? { lockedMeasurement.locked { $0 } }
 
     /// Measures the disk's free space. Keeps the previous result if the disk reports nothing.
     func measureFreeSpace() {
-        if let diskSpace = try? disk.space(in: directory), diskSpace.total > 0 || diskSpace.bytes > 0 {
-            note(diskSpace)
+        if let diskSpace = try? disk.space(in: directory), diskSpace.totalBytes > 0 || diskSpace.freeBytes > 0 {
+            recordMeasurement(diskSpace)
         }
     }
 
-    func note(_ diskSpace: DiskSpace) {
-        let (free, count) = (Int(clamping: diskSpace.bytes), pieceCount(of: diskSpace))
-        unflushedLimit.store(max(free, count * pieceBytes) / 8, ordering: .relaxed)
-        unflushedFileLimit.store(max(Int(clamping: diskSpace.files), count) / 8, ordering: .relaxed)
-        measured.locked {
+    func recordMeasurement(_ diskSpace: DiskSpace) {
+        let (free, count) = (Int(clamping: diskSpace.freeBytes), targetFileCount(for: diskSpace))
+        unflushedByteLimit.store(max(free, count * fileBytes) / 8, ordering: .relaxed)
+        unflushedFileLimit.store(max(Int(clamping: diskSpace.freeInodes), count) / 8, ordering: .relaxed)
+        lockedMeasurement.locked {
             $0 = Measurement(
-                volume: diskSpace.total, freeBytes: free, freeFiles: diskSpace.files, ballastBytes: count * pieceBytes)
+                volumeBytes: diskSpace.totalBytes, freeBytes: free, freeInodes: diskSpace.freeInodes,
+                ballastBytes: count * fileBytes)
         }
     }
 
@@ -92,18 +93,18 @@ public final class Ballast: Sendable {
     func freeSome(keepingHalf keepsHalf: Bool = false) -> Bool {
         fileMutex.locked { _ in
             do throws(StorageError) {
-                let pieces = try pieces().sorted()
-                guard !pieces.isEmpty else { return false }
-                let wanted = pieceCount(of: try disk.space(in: directory))
-                let half = wanted / 2
-                let removed = pieces.dropFirst(keepsHalf ? half : 0).suffix(Ballast.filesPerStep)
+                let names = try existingFileNames().sorted()
+                guard !names.isEmpty else { return false }
+                let targetCount = targetFileCount(for: try disk.space(in: directory))
+                let half = targetCount / 2
+                let removed = names.dropFirst(keepsHalf ? half : 0).suffix(Ballast.filesPerStep)
                 // The shortage is recorded even if nothing is left to free, because a node that drops values must
                 // report a full disk.
-                short.store(true, ordering: .relaxed)
-                if pieces.count - removed.count <= half { halfUsed.store(true, ordering: .relaxed) }
+                shortageFlag.store(true, ordering: .relaxed)
+                if names.count - removed.count <= half { halfUsedFlag.store(true, ordering: .relaxed) }
                 guard !removed.isEmpty else { return false }
-                missingPieces.store(max(wanted - pieces.count + removed.count, 0), ordering: .relaxed)
-                presentPieces.store(pieces.count - removed.count, ordering: .relaxed)
+                missingFileCount.store(max(targetCount - names.count + removed.count, 0), ordering: .relaxed)
+                presentFileCount.store(names.count - removed.count, ordering: .relaxed)
                 for name in removed { try disk.remove("\(path)/\(name)") }
                 // Some file systems free the space only once the removal is durable.
                 try disk.syncDirectory(path)
@@ -138,12 +139,12 @@ public final class Ballast: Sendable {
         fileMutex.locked { _ in
             do throws(StorageError) {
                 let diskSpace = try disk.space(in: directory)
-                let wanted = pieceCount(of: diskSpace)
+                let targetCount = targetFileCount(for: diskSpace)
                 // The backend's reusable space is enough, even if the files cannot be created.
-                if reusable >= UInt64(2 * wanted * pieceBytes) { endShortage() }
-                guard try makePieces(wanted, diskSpace) else { return }
-                missingPieces.store(0, ordering: .relaxed)
-                presentPieces.store(wanted, ordering: .relaxed)
+                if reusable >= UInt64(2 * targetCount * fileBytes) { endShortage() }
+                guard try createMissingFiles(targetCount, diskSpace) else { return }
+                missingFileCount.store(0, ordering: .relaxed)
+                presentFileCount.store(targetCount, ordering: .relaxed)
                 endShortage()
             } catch {
                 // The disk has less space than it reported, for instance because of a quota. The next call tries again.
@@ -152,22 +153,22 @@ public final class Ballast: Sendable {
     }
 
     private func endShortage() {
-        short.store(false, ordering: .relaxed)
-        halfUsed.store(false, ordering: .relaxed)
+        shortageFlag.store(false, ordering: .relaxed)
+        halfUsedFlag.store(false, ordering: .relaxed)
     }
 
     /// Detects ballast that an earlier process used and could not restore. Must be called when the data directory is
     /// opened.
-    func resume() {
+    func detectEarlierShortage() {
         do throws(StorageError) {
-            guard try disk.names(in: directory).contains("ballast") else { return }
-            let wanted = pieceCount(of: try disk.space(in: directory))
-            let count = try pieces().count
-            presentPieces.store(count, ordering: .relaxed)
-            guard count < wanted else { return }
-            short.store(true, ordering: .relaxed)
-            missingPieces.store(wanted - count, ordering: .relaxed)
-            halfUsed.store(count <= wanted / 2, ordering: .relaxed)
+            guard try disk.entryNames(in: directory).contains("ballast") else { return }
+            let targetCount = targetFileCount(for: try disk.space(in: directory))
+            let count = try existingFileNames().count
+            presentFileCount.store(count, ordering: .relaxed)
+            guard count < targetCount else { return }
+            shortageFlag.store(true, ordering: .relaxed)
+            missingFileCount.store(targetCount - count, ordering: .relaxed)
+            halfUsedFlag.store(count <= targetCount / 2, ordering: .relaxed)
             fill()
         } catch {
             // The first write that needs space will find out whether there is any.
@@ -177,37 +178,38 @@ public final class Ballast: Sendable {
     /// The directory that contains the ballast.
     private var directory: String { String(path.dropLast("/ballast".count)) }
 
-    private func pieceCount(of diskSpace: DiskSpace) -> Int {
-        Reserves.ballastFiles(volume: diskSpace.total, unit: pieceBytes)
+    private func targetFileCount(for diskSpace: DiskSpace) -> Int {
+        Reserves.ballastFileCount(volume: diskSpace.totalBytes, unit: fileBytes)
     }
 
     /// Creates the missing files if there is enough space. Returns whether all files exist.
-    private func makePieces(_ count: Int, _ diskSpace: DiskSpace) throws(StorageError) -> Bool {
-        let wanted = (0..<count).map { "piece-\($0 + 10)" }
-        let existing = Set(try pieces())
+    private func createMissingFiles(_ count: Int, _ diskSpace: DiskSpace) throws(StorageError) -> Bool {
+        let targetNames = (0..<count).map { "piece-\($0 + 10)" }
+        let existing = Set(try existingFileNames())
         // These files are left from an interrupted call, or from when the disk was larger.
-        for name in existing.subtracting(wanted) { try disk.remove("\(path)/\(name)") }
-        let missing = wanted.filter { !existing.contains($0) }
+        for name in existing.subtracting(targetNames) { try disk.remove("\(path)/\(name)") }
+        let missing = targetNames.filter { !existing.contains($0) }
         guard !missing.isEmpty else { return true }
-        guard diskSpace.bytes >= UInt64(2 * wanted.count * pieceBytes), diskSpace.files >= UInt64(2 * wanted.count)
+        guard diskSpace.freeBytes >= UInt64(2 * targetNames.count * fileBytes),
+            diskSpace.freeInodes >= UInt64(2 * targetNames.count)
         else {
             return false
         }
         _ = try disk.makeDirectory(path)
         // Check that twice the space really exists by briefly creating a second set of files, because the reported free
         // space does not account for quotas.
-        let files = missing + wanted.map { "\($0)-again" }
-        var made = 0
+        let files = missing + targetNames.map { "\($0)-again" }
+        var createdCount = 0
         do throws(StorageError) {
             for name in files {
-                try disk.create("\(path)/\(name)", length: pieceBytes).close()
-                made += 1
+                try disk.create("\(path)/\(name)", length: fileBytes).close()
+                createdCount += 1
             }
             for name in files.dropFirst(missing.count) { try disk.remove("\(path)/\(name)") }
-            made = missing.count
-            try write(missing)
+            createdCount = missing.count
+            try writeRandomBytes(missing)
         } catch {
-            for name in files.prefix(made) { try disk.remove("\(path)/\(name)") }
+            for name in files.prefix(createdCount) { try disk.remove("\(path)/\(name)") }
             throw error
         }
         return true
@@ -215,8 +217,8 @@ public final class Ballast: Sendable {
 
     /// Fills the files with random bytes, because some file systems reserve nothing for a file that was never written,
     /// and some compress repetitive content. Nothing is synced, because missing files are recreated after a crash.
-    private func write(_ names: [String]) throws(StorageError) {
-        let noise = noise()
+    private func writeRandomBytes(_ names: [String]) throws(StorageError) {
+        let noise = makeRandomBytes()
         for name in names {
             let file = try disk.open("\(path)/\(name)")
             defer { file.close() }
@@ -224,9 +226,9 @@ public final class Ballast: Sendable {
         }
     }
 
-    private func pieces() throws(StorageError) -> [String] {
+    private func existingFileNames() throws(StorageError) -> [String] {
         do throws(StorageError) {
-            return try disk.names(in: path).filter { $0.hasPrefix("piece-") }
+            return try disk.entryNames(in: path).filter { $0.hasPrefix("piece-") }
         } catch {
             // Data directories from older releases have no ballast.
             guard error.cause == "ENOENT" else { throw error }
@@ -235,10 +237,10 @@ public final class Ballast: Sendable {
     }
 
     /// Bytes that can't be compressed: the output of SplitMix64.
-    private func noise() -> [UInt8] {
+    private func makeRandomBytes() -> [UInt8] {
         var (bytes, random) = ([UInt8](), SplitMix64(seed: 1))
-        bytes.reserveCapacity(pieceBytes)
-        while bytes.count < pieceBytes {
+        bytes.reserveCapacity(fileBytes)
+        while bytes.count < fileBytes {
             withUnsafeBytes(of: random.next()) { bytes.append(contentsOf: $0) }
         }
         return bytes

@@ -10,37 +10,41 @@ package struct FreeSpace: Hashable, Sendable {
     var diskReserve = 0
     /// The size of the accepted writes that the backend has yet to store.
     var unflushed = 0
-    var unwritten = 0
+    /// The part of `unflushed` that the journal has yet to store.
+    var unjournaled = 0
     /// The size of the largest journal frame that fits into the space that the journal has already allocated.
-    var allocated = 0
+    var journalAllocated = 0
     /// How many more bytes of values the journal's reserve can hold; `nil` if there is no reserve.
-    var journalReserve: Int?
+    var journalReserveLeft: Int?
     /// The capacity of the journal's reserve.
-    var reserveCapacity = 0
+    var journalReserveCapacity = 0
+    /// The size of the writes that the journal has accepted since the disk became full.
     var acceptedWhileFull = 0
     /// The full size of the ballast.
     var ballast: Int
-    var ballastFile: Int
+    /// The size of one of the ballast's files.
+    var ballastFileSize: Int
     /// The size of the ballast files that have been removed to free space.
     var usedBallast = 0
+    /// Whether the disk counts as full because ballast has been used.
     var isBallastShort = false
 
     /// Whether the journal and the backend both have space for a write. A small write always fits, because the ballast
     /// covers it. A larger write that did not fit would use up the ballast and then block the journal, and with it all
     /// deletes and elections.
     /// - Parameter kept: the space that must remain free after the write.
-    func holds(_ bytes: Int, keeping kept: Int = 0) -> Bool {
-        guard bytes > max(ballastFile, ballast / 4) else { return true }
+    func hasSpace(_ bytes: Int, keepingFree kept: Int = 0) -> Bool {
+        guard bytes > max(ballastFileSize, ballast / 4) else { return true }
         let needed = bytes + unflushed
-        let forJournal = needed <= allocated ? 0 : needed
+        let forJournal = needed <= journalAllocated ? 0 : needed
         return forJournal <= free && needed + kept - reusable <= free - forJournal
     }
 
     /// Whether a leader may begin a write. A margin of a quarter allows for followers with a little less space. If the
     /// write is so large that the reserves could not finish it on a full disk, the write must also leave the disk
     /// reserve untouched.
-    func admits(_ bytes: Int) -> Bool {
-        holds(bytes + bytes / 4, keeping: bytes > journalReserve ?? ballast * 3 / 4 ? diskReserve : 0)
+    func admitsNewWrite(_ bytes: Int) -> Bool {
+        hasSpace(bytes + bytes / 4, keepingFree: bytes > journalReserveLeft ?? ballast * 3 / 4 ? diskReserve : 0)
     }
 
     /// How many more bytes of values the journal can accept on a full disk, while leaving a part of its reserve for
@@ -52,10 +56,10 @@ package struct FreeSpace: Hashable, Sendable {
         let usable = isBallastShort ? min(free, ballast / 8) : free
         let unallocated = usable - ballast / 4 + (ballast - usedBallast)
         // A frame goes either into an existing file or into a new one.
-        let withoutReserve = max(unallocated, allocated - reserveCapacity / 7 + min(unallocated, 0))
-        let capacity = journalReserve.map { max(usable, allocated, $0) } ?? withoutReserve
+        let withoutReserve = max(unallocated, journalAllocated - journalReserveCapacity / 7 + min(unallocated, 0))
+        let capacity = journalReserveLeft.map { max(usable, journalAllocated, $0) } ?? withoutReserve
         // These values can be flushed only after deletes have freed space. The values must therefore not fill the
         // journal's ordinary segments, which a large number of deletes also needs.
-        return min(capacity - unwritten, max(reserveCapacity - acceptedWhileFull, usable / 2 - unflushed))
+        return min(capacity - unjournaled, max(journalReserveCapacity - acceptedWhileFull, usable / 2 - unflushed))
     }
 }

@@ -1,39 +1,41 @@
 /// Calculates how many bytes of new replicas a disk can store while it still accepts writes.
 struct MoveSpace {
     /// The number of bytes that had been staged for the journal when the backend's statistics were last requested.
-    private var stagedAtRequest: Int = 0
-    private var stagedAtResult: Int = 0
+    private var stagedAtLastRequest: Int = 0
+    /// The number of staged bytes at the request before the last one. The current statistics date from that time,
+    /// because the result of one request arrives only with the next request.
+    private var stagedAtPreviousRequest: Int = 0
     /// The space needed by the largest message that did not fit.
     private var rejectedBytes: Int = 0
 
-    mutating func noteMeasurement(staged: Int) {
-        stagedAtResult = stagedAtRequest
-        stagedAtRequest = staged
+    mutating func noteStatisticsRequest(staged: Int) {
+        stagedAtPreviousRequest = stagedAtLastRequest
+        stagedAtLastRequest = staged
     }
 
     /// The space that is available for new replicas. A margin is left above the disk reserve, for the journal's next
     /// segment and for the clients' next writes.
-    static func bytes(in space: FreeSpace, segment: Int, volume: UInt64) -> Int {
-        let margin: Int = min(space.diskReserve / 4 + segment, Int(clamping: volume / 16))
+    static func availableBytes(in space: FreeSpace, segmentBytes: Int, volumeBytes: UInt64) -> Int {
+        let margin: Int = min(space.diskReserve / 4 + segmentBytes, Int(clamping: volumeBytes / 16))
         return max(0, max(0, space.free + space.reusable - space.diskReserve) - margin - space.unflushed)
     }
 
     /// Whether `size` bytes of records for a new replica fit.
-    /// - Parameter available: the result of `bytes`.
+    /// - Parameter available: the result of `availableBytes`.
     mutating func admits(_ size: Int, available: Int, in space: FreeSpace, staged: Int) -> Bool {
         // Twice the size is needed, because the records are temporarily in both the journal and the backend.
         let needed: Int = 2 * size
         if available <= needed { rejectedBytes = max(rejectedBytes, needed) }
-        return available > needed + uncertainty(in: space, staged: staged)
+        return available > needed + uncertainBytes(in: space, staged: staged)
     }
 
     /// The free space to report to the controller for moves. The result is 0 while a rejected message still does not
     /// fit, which makes the controller abandon that move.
-    func usable(of available: Int) -> Int { max(0, available - rejectedBytes) }
+    func reportedBytes(available: Int) -> Int { max(0, available - rejectedBytes) }
 
     /// An upper bound for the space that the writes since the last measurement have used beyond the estimate. These
     /// writes need space in both the journal and the backend, and may have filled the backend's free pages.
-    private func uncertainty(in space: FreeSpace, staged: Int) -> Int {
-        space.unflushed + min(space.reusable, staged - stagedAtResult)
+    private func uncertainBytes(in space: FreeSpace, staged: Int) -> Int {
+        space.unflushed + min(space.reusable, staged - stagedAtPreviousRequest)
     }
 }

@@ -4,14 +4,15 @@ import KVProtocols
 package struct Reserves: Hashable, Sendable {
     /// The default size of a ballast file. The other disk space thresholds are multiples of this size, so a simulation
     /// can scale them all.
-    package static let standardUnit = 256 << 10
+    package static let defaultUnitBytes = 256 << 10
     /// The size of the journal's reserve, as a number of values of the maximum size. It covers three values, which
     /// transactions store twice, and the space of one value for deletes.
     private static let valuesPerReserve = 8
 
     /// The size of the journal's reserve for the configured limits.
-    package var journal: Int
-    package var largestJournal: Int
+    package var journalBytes: Int
+    /// The size of the journal's reserve for the largest writes that peers or a restore can send.
+    package var maximumJournalBytes: Int
 
     /// - Parameters:
     ///   - valueBytes: the maximum size of a value.
@@ -20,29 +21,31 @@ package struct Reserves: Hashable, Sendable {
         let share = Self.valuesPerReserve
         let needed = max(share * valueBytes, 2 * transactionBytes * share / (share - 1))
         // Round up to whole mebibytes.
-        journal = (needed + 0xF_FFFF) & ~0xF_FFFF
-        largestJournal = max(journal, share * ValueLimits.standard.redis)
+        journalBytes = (needed + 0xF_FFFF) & ~0xF_FFFF
+        maximumJournalBytes = max(journalBytes, share * ValueLimits.defaults.redis)
     }
 
     /// The reserves that are large enough for any Redis command.
-    package static let largest = Reserves(valueBytes: ValueLimits.standard.redis, transactionBytes: 0)
+    package static let maximum = Reserves(valueBytes: ValueLimits.defaults.redis, transactionBytes: 0)
 
     /// The range of sizes that the journal's reserve can have on a volume. The reserve takes at most a quarter of the
     /// volume.
     /// - Parameter volume: the size of the volume; 0 if unknown.
     func journalLengths(volume: UInt64) -> ClosedRange<Int> {
         let limit = volume > 0 ? Int(clamping: volume / 4) : .max
-        return min(journal, limit)...min(largestJournal, limit)
+        return min(journalBytes, limit)...min(maximumJournalBytes, limit)
     }
 
     /// The disk reserve: the free space below which a node rejects values. The default reserve takes at most an eighth
     /// of the volume.
     /// - Parameter volume: the size of the volume; 0 if unknown.
-    static func disk(configured: Int, volume: UInt64) -> UInt64 {
+    static func diskReserveBytes(configured: Int, volume: UInt64) -> UInt64 {
         let bytes = UInt64(max(0, configured))
         return configured == DiskReserve.defaultBytes && volume > 0 ? min(bytes, volume / 8) : bytes
     }
 
     /// The number of ballast files: as many as fill a sixteenth of the volume, but at least 4 and at most 32.
-    static func ballastFiles(volume: UInt64, unit: Int) -> Int { min(max(Int(clamping: volume / 16) / unit, 4), 32) }
+    static func ballastFileCount(volume: UInt64, unit: Int) -> Int {
+        min(max(Int(clamping: volume / 16) / unit, 4), 32)
+    }
 }

@@ -15,15 +15,15 @@ package struct SpacePolicy: Hashable, Sendable {
         case corrupt
     }
 
-    /// How an amount compares with its limit. Leaders stop at the limit (`over`) and followers at twice the limit
-    /// (`farOver`), so that a follower seldom drops a write that its leader has accepted.
-    package enum Level: CaseIterable, Comparable, Sendable { case below, over, farOver }
+    /// How an amount compares with its limit. Leaders stop at the limit (`overLimit`) and followers at twice the limit
+    /// (`overTwiceLimit`), so that a follower seldom drops a write that its leader has accepted.
+    package enum Level: CaseIterable, Comparable, Sendable { case belowLimit, overLimit, overTwiceLimit }
 
     package struct Write: Hashable, Sendable {
         package enum Kind: CaseIterable, Sendable {
             case deletes
             /// A write that consists of deletes and an application's `ReclaimNote`s.
-            case notes
+            case reclaimNotes
             /// An application's pops, trims and acknowledgements, which rewrite the remainder of their records.
             case removals
             case values
@@ -35,7 +35,7 @@ package struct SpacePolicy: Hashable, Sendable {
         /// Whether so many peers would drop the write for lack of space that it cannot reach a write quorum.
         package var isBlockedByPeers = false
         /// Whether the write's partition may still add this much to a write buffer that is over its limit.
-        package var fitsAllowance = true
+        package var fitsPartitionAllowance = true
 
         package init(_ kind: Kind, bytes: Int) {
             self.kind = kind
@@ -54,9 +54,9 @@ package struct SpacePolicy: Hashable, Sendable {
 
     package var disk = Disk.writable
     /// The size of the write buffer, compared with `overlay_bytes`.
-    package var buffer = Level.below
+    package var writeBuffer = Level.belowLimit
     /// The amount of unflushed writes, compared with the share of the free space and inodes that they may use.
-    package var backlog = Level.below
+    package var flushBacklog = Level.belowLimit
     /// Whether the backend currently accepts no writes.
     package var isFlushBlocked = false
     /// Whether half of the ballast is used up, so that the rest is for deletes.
@@ -70,18 +70,18 @@ package struct SpacePolicy: Hashable, Sendable {
         switch disk {
         case .corrupt: return .corrupt
         case .blocked: return .full
-        case .low: if write.kind == .values || write.kind == .removals && !takesRemovals(write.bytes) { return .full }
+        case .low: if write.kind == .values || write.kind == .removals && !acceptsRemoval(write.bytes) { return .full }
         case .writable: break
         }
         if write.isBlockedByPeers { return .full }
         // On a low disk, only writes that free space get this far. They ignore the write buffer's limit, because the
         // flush of the buffer needs the space that they free. The journal's space still bounds them.
         if disk == .low { return .accept }
-        if buffer == .farOver { return .overloaded }
-        if buffer == .over, isFlushBlocked || !write.fitsAllowance { return .overloaded }
+        if writeBuffer == .overTwiceLimit { return .overloaded }
+        if writeBuffer == .overLimit, isFlushBlocked || !write.fitsPartitionAllowance { return .overloaded }
         if write.kind == .deletes { return .accept }
-        if backlog != .below { return .delay }
-        return write.kind == .notes || space?.admits(write.bytes) != false ? .accept : .full
+        if flushBacklog != .belowLimit { return .delay }
+        return write.kind == .reclaimNotes || space?.admitsNewWrite(write.bytes) != false ? .accept : .full
     }
 
     /// Decides whether a follower may store records. If not, the follower drops the records, and the leader resends
@@ -89,23 +89,23 @@ package struct SpacePolicy: Hashable, Sendable {
     /// - Parameter bytes: the size of their values, excluding `ReclaimNote`s.
     package func decide(asFollower bytes: Int) -> Decision {
         if disk == .corrupt { return .corrupt }
-        if buffer == .farOver, disk != .low || bytes > 0 { return .overloaded }
+        if writeBuffer == .overTwiceLimit, disk != .low || bytes > 0 { return .overloaded }
         guard bytes > 0 else { return .accept }
         if acceptsDeletesOnly { return .full }
-        if backlog == .farOver { return .delay }
-        if space?.holds(bytes) != false { return .accept }
-        return backlog == .over ? .delay : .full
+        if flushBacklog == .overTwiceLimit { return .delay }
+        if space?.hasSpace(bytes) != false { return .accept }
+        return flushBacklog == .overLimit ? .delay : .full
     }
 
     /// Whether a full node may put this many bytes into its journal's reserve, to finish a write that is in flight.
     package func mayUseReserve(bytes: Int) -> Bool {
-        (disk == .low || disk == .blocked) && buffer == .below && bytes <= space?.journalBytesForValues ?? 0
+        (disk == .low || disk == .blocked) && writeBuffer == .belowLimit && bytes <= space?.journalBytesForValues ?? 0
     }
 
     /// Whether a full node has space to begin a removal. Half of the reserve is kept for the removals that other
     /// leaders have begun, because a removal that followers drop would block the deletes of its partition.
-    package func takesRemovals(_ bytes: Int) -> Bool {
+    package func acceptsRemoval(_ bytes: Int) -> Bool {
         guard disk == .low, let space else { return false }
-        return mayUseReserve(bytes: bytes + max(space.reserveCapacity, space.ballast) / 2)
+        return mayUseReserve(bytes: bytes + max(space.journalReserveCapacity, space.ballast) / 2)
     }
 }

@@ -14,7 +14,7 @@ package struct CollectionPreview {
     }
 
     private final class FetchedRecords: RecordSource {
-        struct Missing: Error {
+        struct MissingRecordError: Error {
             let key: Key
         }
 
@@ -24,7 +24,7 @@ package struct CollectionPreview {
 
         func read(_ keys: [Key]) throws -> [Record?] {
             try keys.map { key in
-                guard let record = records[key] else { throw Missing(key: key) }
+                guard let record = records[key] else { throw MissingRecordError(key: key) }
                 return record
             }
         }
@@ -63,12 +63,12 @@ package struct CollectionPreview {
     ///   elements exceed `CommandLimits.readBytes`.
     package func next() throws -> Step {
         guard head.type != .string else { throw CommandError.wrongType }
-        let set = RecordSet(source: FetchedRecords(records), now: 0, limits: CommandLimits())
-        let keyspace = Keyspace(records: set, layout: layout, seed: 0)
+        let recordSet = RecordSet(source: FetchedRecords(records), now: 0, limits: CommandLimits())
+        let keyspace = Keyspace(records: recordSet, layout: layout, seed: 0)
         let tree = try TreeCollection(key, entry: head, in: 0, of: keyspace).tree(head.type == .zset ? 1 : 0)
         do {
             return .elements(try tree.items(in: 0..<limit).map(row))
-        } catch let missing as FetchedRecords.Missing {
+        } catch let missing as FetchedRecords.MissingRecordError {
             return .needs(missing.key)
         } catch is MalformedBytes {
             throw CommandError.corrupt(key)

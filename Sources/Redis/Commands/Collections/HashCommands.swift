@@ -9,16 +9,16 @@ enum HashCommands {
         Command("hdel", -3, .removal, keys: .one, delete),
         Command("hincrby", 4, .write, keys: .one, increment),
         Command("hincrbyfloat", 4, .write, keys: .one, incrementFloat),
-        Command("hget", 3, keys: .one) { .optional(try fields($0, $1)?.get($0[2])) },
+        Command("hget", 3, keys: .one) { .optional(try openFieldTree($0, $1)?.get($0[2])) },
         Command("hmget", -3, keys: .one, getMany),
-        Command("hexists", 3, keys: .one) { .count(try fields($0, $1)?.contains($0[2]) == true ? 1 : 0) },
-        Command("hstrlen", 3, keys: .one) { .count(try fields($0, $1)?.valueLength(of: $0[2]) ?? 0) },
+        Command("hexists", 3, keys: .one) { .count(try openFieldTree($0, $1)?.contains($0[2]) == true ? 1 : 0) },
+        Command("hstrlen", 3, keys: .one) { .count(try openFieldTree($0, $1)?.valueLength(of: $0[2]) ?? 0) },
         Command("hlen", 2, keys: .one) { .count(try $1.get($0[1], as: .hash)?.count ?? 0) },
-        Command("hkeys", 2, keys: .one) { try contents($0, .keys, as: .array, $1) },
-        Command("hvals", 2, keys: .one) { try contents($0, .values, as: .array, $1) },
-        Command("hgetall", 2, keys: .one) { try contents($0, .both, as: .map, $1) },
-        Command("hrandfield", -2, .long, keys: .one, randomFields),
-        Command("hscan", -3, .long, keys: .one, scan),
+        Command("hkeys", 2, keys: .one) { try replyWithContents($0, .keys, as: .array, $1) },
+        Command("hvals", 2, keys: .one) { try replyWithContents($0, .values, as: .array, $1) },
+        Command("hgetall", 2, keys: .one) { try replyWithContents($0, .both, as: .map, $1) },
+        Command("hrandfield", -2, .longRunning, keys: .one, randomFields),
+        Command("hscan", -3, .longRunning, keys: .one, scan),
     ]
 
     // MARK: Writing
@@ -27,12 +27,12 @@ enum HashCommands {
     private static func set(_ arguments: [Bytes], _ context: CommandContext) throws -> Int {
         guard arguments.count.isMultiple(of: 2) else { throw CommandError.arity(arguments[0].keyword) }
         let hash = try TreeCollection.openOrCreate(arguments[1], as: .hash, context)
-        let before = hash.count
+        let oldCount = hash.count
         for index in stride(from: 2, to: arguments.count, by: 2) {
             try set(arguments[index], to: arguments[index + 1], in: hash, context)
         }
         try hash.save(event: "hset")
-        return hash.count - before
+        return hash.count - oldCount
     }
 
     private static func set(_ field: Bytes, to value: Bytes, in hash: TreeCollection, _ context: CommandContext) throws
@@ -75,7 +75,7 @@ enum HashCommands {
         try context.budget.spend(FloatIncrement.work(for: current ?? []))
         let sum = try FloatIncrement.add(
             arguments[3], to: current,
-            invalidCurrent: CommandError("hash value is not a float"))
+            invalidCurrentError: CommandError("hash value is not a float"))
         try set(arguments[2], to: sum, in: hash, context)
         try hash.save(event: "hincrbyfloat")
         return .bulk(sum)
@@ -83,7 +83,7 @@ enum HashCommands {
 
     // MARK: Reading
 
-    private static func fields(_ arguments: [Bytes], _ context: CommandContext) throws -> Tree? {
+    private static func openFieldTree(_ arguments: [Bytes], _ context: CommandContext) throws -> Tree? {
         try TreeCollection.open(arguments[1], as: .hash, context)?.tree()
     }
 
@@ -97,7 +97,7 @@ enum HashCommands {
         return replies
     }
 
-    private static func contents(
+    private static func replyWithContents(
         _ arguments: [Bytes], _ parts: Tree.Parts, as kind: AggregateReply.Kind, _ context: CommandContext
     ) throws -> Reply {
         let tree = try TreeCollection.openOrCreate(arguments[1], as: .hash, context).tree()
@@ -105,34 +105,34 @@ enum HashCommands {
     }
 
     private static func getMany(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        let tree = try fields(arguments, context)
+        let tree = try openFieldTree(arguments, context)
         var budget = ReplyBudget()
         return .array(
             try arguments[2...].map { field in
                 let value = try tree?.get(field)
                 try budget.addBytes(value?.count ?? 0)
-                try context.budget.hold(element: value ?? [])
+                try context.budget.holdForCommand(element: value ?? [])
                 return .optional(value)
             })
     }
 
     private static func randomFields(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         guard arguments.count > 2 else {
-            return .optional(try fields(arguments, context)?.randomItems(1, .keys).first?.key)
+            return .optional(try openFieldTree(arguments, context)?.randomItems(1, .keys).first?.key)
         }
         let count = try arguments[2].negatableInteger()
         guard arguments.count > 3 else {
-            return .array(replies(try fields(arguments, context)?.randomItems(count, .keys) ?? [], .keys))
+            return .array(replies(try openFieldTree(arguments, context)?.randomItems(count, .keys) ?? [], .keys))
         }
         guard arguments.count == 4, arguments[3].keyword == "withvalues" else { throw CommandError.syntax }
         guard abs(count) <= Int64.max / 2 else { throw CommandError("value is out of range") }
-        return .pairs(replies(try fields(arguments, context)?.randomItems(count) ?? [], .both))
+        return .pairs(replies(try openFieldTree(arguments, context)?.randomItems(count) ?? [], .both))
     }
 
     private static func scan(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         // Redis checks the cursor first and then the key. It checks the options only if the key exists.
         let cursor = try ScanOptions(arguments[2...2], key: arguments[1], context)
-        guard let tree = try fields(arguments, context) else { return cursor.reply([], next: nil, context) }
+        guard let tree = try openFieldTree(arguments, context) else { return cursor.reply([], next: nil, context) }
         let options = try ScanOptions(arguments[2...], key: arguments[1], context)
         let (items, next) = try tree.scan(options)
         return options.reply(replies(items, .both), next: next, context)

@@ -1,10 +1,10 @@
 enum ListCommands {
     static let all: [Command] =
         [
-            Command("lpush", -3, .write, keys: .one) { try push($0, to: .left, creates: true, $1) },
-            Command("rpush", -3, .write, keys: .one) { try push($0, to: .right, creates: true, $1) },
-            Command("lpushx", -3, .write, keys: .one) { try push($0, to: .left, creates: false, $1) },
-            Command("rpushx", -3, .write, keys: .one) { try push($0, to: .right, creates: false, $1) },
+            Command("lpush", -3, .write, keys: .one) { try push($0, to: .left, createIfMissing: true, $1) },
+            Command("rpush", -3, .write, keys: .one) { try push($0, to: .right, createIfMissing: true, $1) },
+            Command("lpushx", -3, .write, keys: .one) { try push($0, to: .left, createIfMissing: false, $1) },
+            Command("rpushx", -3, .write, keys: .one) { try push($0, to: .right, createIfMissing: false, $1) },
             Command("llen", 2, keys: .one) { .count(try $1.get($0[1], as: .list)?.count ?? 0) },
             Command("lindex", 3, keys: .one, element),
             Command("lset", 4, .write, keys: .one, set),
@@ -15,11 +15,12 @@ enum ListCommands {
             Command("lpos", -3, keys: .one, positions),
         ] + ListPopCommands.all
 
-    private static func push(_ arguments: [Bytes], to end: ListEnd, creates: Bool, _ context: CommandContext) throws
+    private static func push(_ arguments: [Bytes], to end: ListEnd, createIfMissing: Bool, _ context: CommandContext)
+        throws
         -> Reply
     {
         let existing = try TreeCollection.open(arguments[1], as: .list, context)
-        guard creates || existing != nil else { return .count(0) }
+        guard createIfMissing || existing != nil else { return .count(0) }
         let list = existing ?? TreeCollection(replacing: arguments[1], as: .list, context)
         for element in arguments[2...] {
             try context.keyspace.checkLength(element.count)
@@ -56,7 +57,7 @@ enum ListCommands {
     private static func trim(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let (start, stop) = (try arguments[2].integer(), try arguments[3].integer())
         guard let list = try TreeCollection.open(arguments[1], as: .list, context) else { return .ok }
-        try list.tree().keep(ranks: ranks(start, stop, count: list.count))
+        try list.tree().keepOnly(ranks: ranks(start, stop, count: list.count))
         // As in Redis, trimming nothing still aborts transactions that watch the key.
         try list.save(event: "ltrim")
         return .ok
@@ -100,9 +101,9 @@ enum ListCommands {
         }
         let range =
             options.isReversed ? tree.ranks.suffix(options.maximumLength) : tree.ranks.prefix(options.maximumLength)
-        let limit = min(options.skipped, tree.count) + min(options.count ?? 1, tree.count)
+        let limit = min(options.skipCount, tree.count) + min(options.count ?? 1, tree.count)
         let found = try tree.ranks(of: arguments[2], in: range, reversed: options.isReversed, limit: limit)
-            .dropFirst(options.skipped).map(Reply.count)
+            .dropFirst(options.skipCount).map(Reply.count)
         return options.count == nil ? found.first ?? .null : .array(found)
     }
 
@@ -125,7 +126,7 @@ enum ListCommands {
 private struct PositionOptions {
     private(set) var isReversed = false
     /// The number of matches to skip before the first returned match.
-    private(set) var skipped = 0
+    private(set) var skipCount = 0
     /// The COUNT option. Without it, this is `nil` and the reply is not an array.
     private(set) var count: Int?
     /// The MAXLEN option: the maximum number of elements to examine.
@@ -144,16 +145,16 @@ private struct PositionOptions {
                             + "or use negative to start from the end of the list")
                 }
                 isReversed = rank < 0
-                skipped = Int(abs(rank)) - 1
-            case "count": count = try Self.limit(value, "COUNT")
-            case "maxlen": maximumLength = try Self.limit(value, "MAXLEN")
+                skipCount = Int(abs(rank)) - 1
+            case "count": count = try Self.parseLimit(value, "COUNT")
+            case "maxlen": maximumLength = try Self.parseLimit(value, "MAXLEN")
             default: throw CommandError.syntax
             }
         }
     }
 
     /// Parses the value of COUNT or MAXLEN, where 0 means unlimited.
-    private static func limit(_ argument: Bytes, _ name: String) throws -> Int {
+    private static func parseLimit(_ argument: Bytes, _ name: String) throws -> Int {
         guard let number = argument.asInteger, number >= 0 else { throw CommandError("\(name) can't be negative") }
         return number == 0 ? .max : Int(number)
     }

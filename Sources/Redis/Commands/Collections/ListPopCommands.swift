@@ -26,25 +26,25 @@ enum ListEnd {
 
 /// The commands that take elements from the ends of lists, and their blocking forms.
 enum ListPopCommands {
-    private static let blocking: Command.Flags = [.removal, .blocking]
+    private static let blockingFlags: Command.Flags = [.removal, .blocking]
 
     static let all: [Command] = [
         Command("lpop", -2, .removal, keys: .one) { try pop($0, from: .left, $1) },
         Command("rpop", -2, .removal, keys: .one) { try pop($0, from: .right, $1) },
-        Command("blpop", -3, blocking, keys: .range(first: 1, last: -2)) { try blockingPop($0, from: .left, $1) },
-        Command("brpop", -3, blocking, keys: .range(first: 1, last: -2)) { try blockingPop($0, from: .right, $1) },
+        Command("blpop", -3, blockingFlags, keys: .range(first: 1, last: -2)) { try blockingPop($0, from: .left, $1) },
+        Command("brpop", -3, blockingFlags, keys: .range(first: 1, last: -2)) { try blockingPop($0, from: .right, $1) },
         Command("lmpop", -4, .removal, keys: .counted(at: 1), multiplePop),
-        Command("blmpop", -5, blocking, keys: .counted(at: 2), blockingMultiplePop),
+        Command("blmpop", -5, blockingFlags, keys: .counted(at: 2), blockingMultiplePop),
         Command("rpoplpush", 3, .removal, keys: .two) { try move($0, from: .right, to: .left, $1) },
         Command("lmove", 5, .removal, keys: .two) { try move($0, from: ListEnd($0[3]), to: ListEnd($0[4]), $1) },
-        Command("brpoplpush", 4, blocking, keys: .two) { try blockingMove($0, from: .right, to: .left, $1) },
-        Command("blmove", 6, blocking, keys: .two) {
+        Command("brpoplpush", 4, blockingFlags, keys: .two) { try blockingMove($0, from: .right, to: .left, $1) },
+        Command("blmove", 6, blockingFlags, keys: .two) {
             try blockingMove($0, from: ListEnd($0[3]), to: ListEnd($0[4]), $1)
         },
     ]
 
     /// The arguments of LMPOP, starting at `numkeys`.
-    private struct MultiplePop {
+    private struct MultiplePopArguments {
         let keys: [Bytes]
         let end: ListEnd
         private(set) var count = 1
@@ -59,16 +59,16 @@ enum ListPopCommands {
             end = try ListEnd(rest[0])
             guard rest.count > 1 else { return }
             guard rest.count > 2, rest[1].keyword == "count" else { throw CommandError.syntax }
-            guard let wanted = rest[2].asInteger, wanted > 0 else {
+            guard let requestedCount = rest[2].asInteger, requestedCount > 0 else {
                 throw CommandError("count should be greater than 0")
             }
             guard rest.count == 3 else { throw CommandError.syntax }
-            count = Int(wanted)
+            count = Int(requestedCount)
         }
     }
 
     /// Pops up to `count` elements and saves the list. Returns `nil` if the key does not exist.
-    private static func take(_ count: Int, from end: ListEnd, of key: Bytes, _ context: CommandContext) throws
+    private static func popAndSave(_ count: Int, from end: ListEnd, of key: Bytes, _ context: CommandContext) throws
         -> [Reply]?
     {
         guard let list = try TreeCollection.open(key, as: .list, context) else { return nil }
@@ -79,35 +79,39 @@ enum ListPopCommands {
 
     private static func pop(_ arguments: [Bytes], from end: ListEnd, _ context: CommandContext) throws -> Reply {
         guard arguments.count <= 3 else { throw CommandError.arity(arguments[0].keyword) }
-        guard arguments.count == 3 else { return try take(1, from: end, of: arguments[1], context)?.first ?? .null }
+        guard arguments.count == 3 else {
+            return try popAndSave(1, from: end, of: arguments[1], context)?.first ?? .null
+        }
         guard let count = arguments[2].asInteger, count >= 0 else { throw CommandError.notPositive }
-        return try take(Int(count), from: end, of: arguments[1], context).map(Reply.array) ?? .nullArray
+        return try popAndSave(Int(count), from: end, of: arguments[1], context).map(Reply.array) ?? .nullArray
     }
 
     private static func blockingPop(_ arguments: [Bytes], from end: ListEnd, _ context: CommandContext) throws -> Reply
     {
-        let timeout = try context.timeout(seconds: arguments[arguments.count - 1])
+        let timeout = try context.parseTimeout(seconds: arguments[arguments.count - 1])
         let keys = Array(arguments.dropFirst().dropLast())
         for key in keys where try context.isReady(key, as: .list) {
-            if let element = try take(1, from: end, of: key, context)?.first { return .array([.bulk(key), element]) }
+            if let element = try popAndSave(1, from: end, of: key, context)?.first {
+                return .array([.bulk(key), element])
+            }
         }
         return context.wait(for: keys, type: .list, timeout: timeout, otherwise: .nullArray)
     }
 
     private static func multiplePop(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        let request = try MultiplePop(arguments[1...])
+        let request = try MultiplePopArguments(arguments[1...])
         for key in request.keys {
-            guard let elements = try take(request.count, from: request.end, of: key, context) else { continue }
+            guard let elements = try popAndSave(request.count, from: request.end, of: key, context) else { continue }
             return .array([.bulk(key), .array(elements)])
         }
         return .nullArray
     }
 
     private static func blockingMultiplePop(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        let request = try MultiplePop(arguments[2...])
-        let timeout = try context.timeout(seconds: arguments[1])
+        let request = try MultiplePopArguments(arguments[2...])
+        let timeout = try context.parseTimeout(seconds: arguments[1])
         for key in request.keys where try context.isReady(key, as: .list) {
-            guard let elements = try take(request.count, from: request.end, of: key, context) else { continue }
+            guard let elements = try popAndSave(request.count, from: request.end, of: key, context) else { continue }
             return .array([.bulk(key), .array(elements)])
         }
         return context.wait(for: request.keys, type: .list, timeout: timeout, otherwise: .nullArray)
@@ -130,7 +134,7 @@ enum ListPopCommands {
     private static func blockingMove(_ arguments: [Bytes], from: ListEnd, to: ListEnd, _ context: CommandContext)
         throws -> Reply
     {
-        let timeout = try context.timeout(seconds: arguments[arguments.count - 1])
+        let timeout = try context.parseTimeout(seconds: arguments[arguments.count - 1])
         if try context.isReady(arguments[1], as: .list) { return try move(arguments, from: from, to: to, context) }
         let reply: Reply = context.isStandalone ? .nullArray : .null
         return context.wait(for: [arguments[1]], type: .list, timeout: timeout, otherwise: reply)

@@ -5,30 +5,30 @@ import KVProtocols
 enum MemoryUsageCommand {
     static let all = [Command("memory", -2, keys: .range(first: 2, last: 2), usage)]
 
-    private static let defaultSamples = 5
+    private static let defaultSampleCount = 5
     /// The overhead of each page: its header and random stamp, the link in its parent, and the page number in its key.
-    private static let pageOverhead = 36
+    private static let pageOverheadBytes = 36
 
     private static func usage(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         guard arguments[1].keyword == "usage" else { throw CommandError.unknownSubcommand(arguments) }
         guard arguments.count >= 3 else { throw CommandError.arity("memory|usage") }
-        let (key, keyspace, samples) = (arguments[2], context.keyspace, try samples(arguments[3...]))
-        let name = try keyspace.storedKey(key, in: context.database)
-        guard let head = try keyspace.records.get(name), let entry = try context.get(key) else { return .null }
+        let (key, keyspace, samples) = (arguments[2], context.keyspace, try parseSampleCount(arguments[3...]))
+        let storedKey = try keyspace.storedKey(key, in: context.database)
+        guard let head = try keyspace.records.get(storedKey), let entry = try context.get(key) else { return .null }
         // Use floating point, because a corrupt record may hold counts whose products overflow an integer.
-        var bytes = Double(name.bytes.count + head.bytes.count)
+        var bytes = Double(storedKey.bytes.count + head.bytes.count)
         if entry.pageCount > 0 {
             let collection = try TreeCollection(key, entry: entry, context)
-            bytes += Double(entry.pageCount * (pageOverhead + keyspace.layout.pages(of: entry.tree).count))
+            bytes += Double(entry.pageCount * (pageOverheadBytes + keyspace.layout.pagesPrefix(of: entry.treeID).count))
             for index in collection.roots.indices {
-                bytes += try itemBytes(of: collection.tree(index), samples: samples)
+                bytes += try estimateItemBytes(of: collection.tree(index), samples: samples)
             }
         }
         return .integer(Int64(exactly: bytes.rounded()) ?? .max)
     }
 
-    private static func samples(_ options: ArraySlice<Bytes>) throws -> Int {
-        var (rest, samples) = (options, defaultSamples)
+    private static func parseSampleCount(_ options: ArraySlice<Bytes>) throws -> Int {
+        var (rest, samples) = (options, defaultSampleCount)
         while let option = rest.popFirst() {
             guard option.keyword == "samples", let number = try rest.popFirst()?.integer(), number >= 0 else {
                 throw CommandError.syntax
@@ -40,7 +40,7 @@ enum MemoryUsageCommand {
 
     /// Estimates the size of all items from the first `samples` items. It uses only their lengths, so it does not fetch
     /// large keys or values that are stored in separate records.
-    private static func itemBytes(of tree: Tree, samples: Int) throws -> Double {
+    private static func estimateItemBytes(of tree: Tree, samples: Int) throws -> Double {
         let sample = tree.ranks.prefix(samples)
         var (walk, bytes) = (TreeWalk(store: tree.store, reversed: false, prefetching: nil), 0.0)
         try walk.visit(tree.root, sample) { leaf, index, _ in

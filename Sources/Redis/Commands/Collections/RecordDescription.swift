@@ -17,14 +17,15 @@ package struct RecordDescription: Hashable, Sendable {
     /// `CollectionPreview`.
     package private(set) var elements: [[String]] = []
     /// The page to fetch next to get more elements.
-    package private(set) var needs: Key?
+    package private(set) var nextPageKey: Key?
     /// Whether the records are inconsistent with each other, for example because the collection changed between reads.
     package private(set) var isInconsistent = false
 
     /// Describes a record. Returns `nil` for a plain string, and for a record that does not belong to a Redis database.
     /// - Parameters:
     ///   - value: the record's value. A prefix of the value is enough for the summary.
-    ///   - pages: the records that earlier descriptions requested in `needs`, with `nil` for records that do not exist.
+    ///   - pages: the records that earlier descriptions requested in `nextPageKey`, with `nil` for records that do not
+    ///     exist.
     package init?(key: Bytes, value: Bytes, pages: [Key: Bytes?] = [:]) {
         guard Envelope.isPresent(in: value), key.first == UInt8(ascii: "{"),
             let end = key.firstIndex(of: UInt8(ascii: "}")), let layout = KeyLayout(database: Bytes(key[1..<end]).text)
@@ -42,27 +43,30 @@ package struct RecordDescription: Hashable, Sendable {
             return
         }
         guard type != .string else {
-            elements = [[Self.text(head.payload)]]
+            elements = [[Self.displayText(head.payload)]]
             return
         }
         count = head.count
         summary += ", \(head.count) \(Self.noun(type, isPlural: head.count != 1))"
-        guard !read(Self.maximumElements, of: head, layout, pages) else { return }
-        for limit in 1..<Self.maximumElements where !read(limit, of: head, layout, pages) { break }
+        guard !readElements(Self.maximumElements, of: head, layout, pages) else { return }
+        for limit in 1..<Self.maximumElements where !readElements(limit, of: head, layout, pages) { break }
     }
 
     /// Reads up to `limit` elements into `elements`. Returns whether `pages` had all the records that were needed.
-    private mutating func read(_ limit: Int, of head: Entry, _ layout: KeyLayout, _ pages: [Key: Bytes?]) -> Bool {
+    private mutating func readElements(_ limit: Int, of head: Entry, _ layout: KeyLayout, _ pages: [Key: Bytes?])
+        -> Bool
+    {
         var preview = CollectionPreview(key: [], head: head, layout: layout, limit: limit)
         for (key, value) in pages { preview.supply(value, for: key) }
         switch try? preview.next() {
         case .elements(let rows):
             elements = rows.map {
-                $0.prefix(Self.maximumRowStrings).map(Self.text) + ($0.count > Self.maximumRowStrings ? ["…"] : [])
+                $0.prefix(Self.maximumRowStrings).map(Self.displayText)
+                    + ($0.count > Self.maximumRowStrings ? ["…"] : [])
             }
             return true
-        case .needs(let page): (needs, isInconsistent) = (page, false)
-        case nil: (needs, isInconsistent) = (nil, true)
+        case .needs(let page): (nextPageKey, isInconsistent) = (page, false)
+        case nil: (nextPageKey, isInconsistent) = (nil, true)
         }
         return false
     }
@@ -88,12 +92,12 @@ package struct RecordDescription: Hashable, Sendable {
     }
 
     /// Formats the bytes for display, truncated to `maximumTextBytes`. Binary data is escaped as in redis-cli.
-    private static func text(_ bytes: Bytes) -> String {
+    private static func displayText(_ bytes: Bytes) -> String {
         let isTruncated = bytes.count > maximumTextBytes
         // Truncation may split a UTF-8 character, so try up to three shorter prefixes.
-        let starts = (0...(isTruncated ? 3 : 0)).lazy.map { Bytes(bytes.prefix(maximumTextBytes - $0)) }
+        let prefixes = (0...(isTruncated ? 3 : 0)).lazy.map { Bytes(bytes.prefix(maximumTextBytes - $0)) }
         let text =
-            starts.first { isUTF8($0) }?.text
+            prefixes.first { isUTF8($0) }?.text
             ?? bytes.prefix(maximumTextBytes).map { byte in
                 0x20..<0x7F ~= byte
                     ? String(Unicode.Scalar(byte)) : (byte < 16 ? "\\x0" : "\\x") + String(byte, radix: 16)

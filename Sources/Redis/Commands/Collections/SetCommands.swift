@@ -16,9 +16,9 @@ enum SetCommands {
             },
             Command("smove", 4, .write, keys: .two, move),
             Command("spop", -2, .removal, keys: .one, pop),
-            Command("srandmember", -2, .long, keys: .one, randomMembers),
+            Command("srandmember", -2, .longRunning, keys: .one, randomMembers),
             Command("srem", -3, .removal, keys: .one, remove),
-            Command("sscan", -3, .long, keys: .one, scan),
+            Command("sscan", -3, .longRunning, keys: .one, scan),
         ] + SetAlgebra.commands
 
     private static func add(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
@@ -49,7 +49,7 @@ enum SetCommands {
 
     private static func pop(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         guard arguments.count <= 3 else { throw CommandError.syntax }
-        let count = arguments.count == 3 ? try arguments[2].count(atLeast: 0, or: .notPositive) : nil
+        let count = arguments.count == 3 ? try arguments[2].parseCount(atLeast: 0, or: .notPositive) : nil
         let set = try MemberSet(arguments[1], context)
         let members = try set.pop(count ?? 1)
         try set.save(event: "spop")

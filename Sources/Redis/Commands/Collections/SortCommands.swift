@@ -1,22 +1,22 @@
 /// SORT and SORT_RO.
 enum SortCommands {
     static let all = [
-        Command("sort", -2, [.write, .long], keys: .sort) { try Query($0, mayStore: true).run($1) },
-        Command("sort_ro", -2, .long, keys: .one) { try Query($0, mayStore: false).run($1) },
+        Command("sort", -2, [.write, .longRunning], keys: .sort) { try Query($0, allowsStoreOption: true).run($1) },
+        Command("sort_ro", -2, .longRunning, keys: .one) { try Query($0, allowsStoreOption: false).run($1) },
     ]
 
     private struct Query {
         private let key: Bytes
-        private var weights = SortPattern.element
-        private var outputs: [SortPattern] = []
-        private var isSorted = true
+        private var byPattern = SortPattern.element
+        private var getPatterns: [SortPattern] = []
+        private var shouldSort = true
         private var isAlphabetical = false
         private var isDescending = false
         private var offset = 0
         private var limit = Int.max
         private var destination: Bytes?
 
-        init(_ arguments: [Bytes], mayStore: Bool) throws {
+        init(_ arguments: [Bytes], allowsStoreOption: Bool) throws {
             key = arguments[1]
             var rest = arguments[2...]
             while let option = rest.popFirst() {
@@ -28,25 +28,25 @@ enum SortCommands {
                     offset = Int(max(try rest.removeFirst().integer(), 0))
                     let count = try rest.removeFirst().integer()
                     limit = count < 0 ? .max : Int(count)
-                case "store" where mayStore && !rest.isEmpty: destination = rest.removeFirst()
+                case "store" where allowsStoreOption && !rest.isEmpty: destination = rest.removeFirst()
                 case "by" where !rest.isEmpty:
-                    weights = SortPattern(rest.removeFirst())
-                    if !weights.readsKeys { isSorted = false }
-                case "get" where !rest.isEmpty: outputs.append(SortPattern(rest.removeFirst()))
+                    byPattern = SortPattern(rest.removeFirst())
+                    if !byPattern.readsKeys { shouldSort = false }
+                case "get" where !rest.isEmpty: getPatterns.append(SortPattern(rest.removeFirst()))
                 default: throw CommandError.syntax
                 }
             }
-            if outputs.isEmpty { outputs = [.element] }
+            if getPatterns.isEmpty { getPatterns = [.element] }
         }
 
         func run(_ context: CommandContext) throws -> Reply {
-            let selected = isSorted ? try sorted(context) : try unsorted(context)
+            let selected = shouldSort ? try sorted(context) : try unsorted(context)
             var (budget, lookup) = (ReplyBudget(), SortLookup(context))
-            try budget.addElements(selected.count * outputs.count)
-            try context.budget.hold(selected.count * (outputs.count - 1) * Footprint.slots)
+            try budget.addElements(selected.count * getPatterns.count)
+            try context.budget.holdForCommand(selected.count * (getPatterns.count - 1) * Footprint.slots)
             var values: [Bytes?] = []
             for element in selected {
-                for pattern in outputs {
+                for pattern in getPatterns {
                     let value = try lookup.value(of: pattern, for: element)
                     try budget.addBytes(value?.count ?? 0)
                     values.append(value)
@@ -81,9 +81,9 @@ enum SortCommands {
 
         private func sorted(_ context: CommandContext) throws -> [Bytes] {
             let elements = try elements(context) { 0..<$0 }
-            try context.budget.hold(elements.count * Footprint.slots / 2)
+            try context.budget.holdForCommand(elements.count * Footprint.slots / 2)
             var lookup = SortLookup(context)
-            let weights = try elements.map { try lookup.value(of: self.weights, for: $0) }
+            let weights = try elements.map { try lookup.value(of: self.byPattern, for: $0) }
             let precedes: (Int, Int) -> Bool
             if isAlphabetical {
                 precedes = { left, right in
@@ -91,7 +91,7 @@ enum SortCommands {
                 }
             } else {
                 try context.budget.spend(weights.reduce(0) { $0 + Work.lookup + Work.examining($1?.count ?? 0) })
-                let scored = try zip(elements, weights).map { ScoredMember(member: $0, score: try Self.number($1)) }
+                let scored = try zip(elements, weights).map { ScoredMember(member: $0, score: try Self.parseScore($1)) }
                 precedes = { scored[$0] < scored[$1] }
             }
             let order = try context.budget.sorted(
@@ -100,7 +100,7 @@ enum SortCommands {
             return order.dropFirst(offset).prefix(limit).map { elements[$0] }
         }
 
-        private static func number(_ weight: Bytes?) throws -> Double {
+        private static func parseScore(_ weight: Bytes?) throws -> Double {
             guard let weight else { return 0 }
             // Accept an explicit infinity such as "inf", but not a number that overflows to infinity.
             guard let number = weight.asLenientDouble, number.isFinite || weight.asDouble != nil else {

@@ -9,11 +9,11 @@ enum SortedSetCommands {
                 let set = try SortedSet(arguments[1], context)
                 return .array(try arguments[2...].map { try set.score(of: $0).map(Reply.double) ?? .null })
             },
-            Command("zrandmember", -2, .long, keys: .one, randomMembers),
+            Command("zrandmember", -2, .longRunning, keys: .one, randomMembers),
             Command("zrank", -3, keys: .one) { try rank($0, $1, isReversed: false) },
             Command("zrem", -3, .removal, keys: .one, remove),
             Command("zrevrank", -3, keys: .one) { try rank($0, $1, isReversed: true) },
-            Command("zscan", -3, .long, keys: .one, scan),
+            Command("zscan", -3, .longRunning, keys: .one, scan),
             Command("zscore", 3, keys: .one) { arguments, context in
                 try SortedSet(arguments[1], context).score(of: arguments[2]).map(Reply.double) ?? .null
             },
@@ -66,17 +66,17 @@ enum SortedSetCommands {
             ScoredMember(member: rest[$0 + 1], score: try rest[$0].double())
         }
         let set = try SortedSet(arguments[1], context)
-        var (counted, result) = (0, Reply.null)
+        var (addedOrChangedCount, result) = (0, Reply.null)
         for element in elements {
             let old = try set.score(of: element.member)
             guard let new = try options.score(for: element.score, old: old) else { continue }
             result = .double(new)
             guard new != old else { continue }
             try set.put(ScoredMember(member: element.member, score: new), replacing: old)
-            if old == nil || options.countsChanges { counted += 1 }
+            if old == nil || options.countsChanges { addedOrChangedCount += 1 }
         }
         try set.save(event: options.increments ? "zincr" : "zadd")
-        return options.increments ? result : .count(counted)
+        return options.increments ? result : .count(addedOrChangedCount)
     }
 
     private static func remove(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {

@@ -8,28 +8,29 @@ import KVProtocols
 package enum StoredLinks {
     /// Returns the tree ID of a collection that has pages, or `nil` for any other value. A prefix of the value is
     /// enough, unless the stored key was truncated.
-    package static func tree(ofHead value: Bytes) -> UInt64? {
+    package static func treeID(ofHead value: Bytes) -> UInt64? {
         guard Envelope.isPresent(in: value), let head = try? Entry(stored: RecordSet.Value(value)) else { return nil }
-        return head.pageCount > 0 ? head.tree : nil
+        return head.pageCount > 0 ? head.treeID : nil
     }
 
     /// Returns the record that makes the leader reclaim a deleted collection's pages. Write it in the transaction that
     /// deletes the head.
     package static func reclaimTask(tree: UInt64, head: Key, in layout: KeyLayout) -> (key: Key, value: Bytes) {
-        let task: ReclaimTask = ReclaimTask(.tree, id: tree, owner: head.bytes)
-        return (task.key(in: layout), task.stored.bytes)
+        let task: ReclaimTask = ReclaimTask(.tree, id: tree, headKey: head.bytes)
+        return (task.key(in: layout), task.encoded.bytes)
     }
 
     /// Returns the key prefixes of the numbered databases, or `nil` if the root record is invalid.
-    package static func spaces(root: Bytes?, in layout: KeyLayout) -> [Bytes]? {
-        (try? Root(stored: root.flatMap(WriteSetMarker.init(stored:))?.visibleRoot ?? root))?.spaces.map(layout.space)
+    package static func databasePrefixes(root: Bytes?, in layout: KeyLayout) -> [Bytes]? {
+        (try? Root(encoded: root.flatMap(WriteSetMarker.init(encoded:))?.visibleRoot ?? root))?.spaceIDs.map(
+            layout.spacePrefix)
     }
 
     /// Whether reading the value requires cluster level 9. That is the case for a root record with a `WriteSetMarker`,
     /// and for a stream with extended metadata.
     package static func needsLevel9(_ value: Bytes) -> Bool {
         guard value.starts(with: Envelope.header(kind: ValueType.stream.rawValue)) else {
-            return WriteSetMarker(stored: value) != nil
+            return WriteSetMarker(encoded: value) != nil
         }
         guard let head = try? Entry(stored: RecordSet.Value(value)) else { return false }
         var reader: ByteReader = ByteReader(head.payload)
@@ -41,37 +42,39 @@ package enum StoredLinks {
     /// Returns a head's contribution to its tree's link checksum, or `nil` if the head is invalid. Each link adds a
     /// hash, and the linked page subtracts it. The contributions of the head and all pages therefore add up to 0 if
     /// every page matches the link in its parent.
-    package static func balance(ofHead value: Bytes) -> UInt64? {
+    package static func linkChecksum(ofHead value: Bytes) -> UInt64? {
         guard let head = try? Entry(stored: RecordSet.Value(value)) else { return nil }
         var reader: ByteReader = ByteReader(head.payload)
         guard (try? reader.count()) != nil, (try? reader.sized()) != nil,
             let roots = try? reader.list({ try TreeNode(decoding: try $0.sized(), from: 0) })
         else { return nil }
-        return roots.reduce(0) { $0 &+ references(of: $1) }
+        return roots.reduce(0) { $0 &+ sumOfLinkHashes(of: $1) }
     }
 
     /// Returns a page's contribution to its tree's link checksum, or `nil` if the page is invalid.
-    package static func balance(ofPage number: Int, _ value: Bytes) -> UInt64? {
+    package static func linkChecksum(ofPage number: Int, _ value: Bytes) -> UInt64? {
         guard var reader = try? Envelope.open(value, as: .page), let stamp = try? reader.fixed() else { return nil }
-        let body: Int = value.count - reader.remaining
-        if (try? reader.byte()) == 0xFF { return 0 &- digest(number, stamp) }
-        return (try? TreeNode(decoding: value, from: body)).map { references(of: $0) &- digest(number, stamp) }
+        let bodyOffset: Int = value.count - reader.remaining
+        if (try? reader.byte()) == 0xFF { return 0 &- linkHash(number, stamp) }
+        return (try? TreeNode(decoding: value, from: bodyOffset)).map {
+            sumOfLinkHashes(of: $0) &- linkHash(number, stamp)
+        }
     }
 
-    private static func references(of node: TreeNode) -> UInt64 {
+    private static func sumOfLinkHashes(of node: TreeNode) -> UInt64 {
         var sum: UInt64 = 0
         for index in 0..<node.cellCount {
             for field in [node.key(at: index)] + (node.isLeaf ? [node.value(at: index)] : []) where field.page != 0 {
-                sum &+= digest(field.page, field.stamp)
+                sum &+= linkHash(field.page, field.stamp)
             }
             guard !node.isLeaf else { continue }
             let link: (count: Int, page: Int, stamp: UInt64) = node.link(at: index)
-            sum &+= digest(link.page, link.stamp)
+            sum &+= linkHash(link.page, link.stamp)
         }
         return sum
     }
 
-    private static func digest(_ page: Int, _ stamp: UInt64) -> UInt64 {
+    private static func linkHash(_ page: Int, _ stamp: UInt64) -> UInt64 {
         var mixer: SplitMix64 = SplitMix64(seed: stamp ^ UInt64(truncatingIfNeeded: page))
         return mixer.next()
     }

@@ -12,7 +12,7 @@ enum StreamCommands {
     ]
 
     /// Commands on consumer groups.
-    static let groups: [Command] =
+    static let groupCommands: [Command] =
         [GroupManagement.command, GroupRead.command, StreamInfo.command] + PendingCommands.all + StreamClaim.all
 
     /// The ID argument of XADD.
@@ -92,15 +92,15 @@ enum StreamCommands {
     private static func setLastID(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let id: StreamID = try StreamID(arguments[2])
         let tooSmall: (String) -> CommandError = { CommandError("The ID specified in XSETID is smaller than \($0)") }
-        var (rest, added, deleted): (ArraySlice<Bytes>, Int64?, StreamID) = (arguments[3...], nil, .min)
+        var (rest, entriesAdded, maxDeletedID): (ArraySlice<Bytes>, Int64?, StreamID) = (arguments[3...], nil, .min)
         while let option = rest.popFirst()?.keyword {
             switch option {
             case "entriesadded" where !rest.isEmpty:
-                added = try rest.removeFirst().integer()
-                guard added ?? 0 >= 0 else { throw CommandError("entries_added must be positive") }
+                entriesAdded = try rest.removeFirst().integer()
+                guard entriesAdded ?? 0 >= 0 else { throw CommandError("entries_added must be positive") }
             case "maxdeletedid" where !rest.isEmpty:
-                deleted = try StreamID(rest.removeFirst())
-                guard id >= deleted else { throw tooSmall("the provided max_deleted_entry_id") }
+                maxDeletedID = try StreamID(rest.removeFirst())
+                guard id >= maxDeletedID else { throw tooSmall("the provided max_deleted_entry_id") }
             default: throw CommandError.syntax
             }
         }
@@ -110,10 +110,10 @@ enum StreamCommands {
         guard try stream.count == 0 || id >= stream.id(at: stream.count - 1) else {
             throw tooSmall("the target stream top item")
         }
-        guard added ?? .max >= stream.count else {
+        guard entriesAdded ?? .max >= stream.count else {
             throw CommandError("The entries_added specified in XSETID is smaller than the target stream length")
         }
-        stream.setLastID(id, entriesAdded: added, maxDeletedID: deleted == .min ? nil : deleted)
+        stream.setLastID(id, entriesAdded: entriesAdded, maxDeletedID: maxDeletedID == .min ? nil : maxDeletedID)
         try stream.save()
         context.notify(.stream, "xsetid", arguments[1])
         return .ok

@@ -18,7 +18,7 @@ package final class Command: Sendable {
         package static let noScript = Flags(rawValue: 8)
         /// The command's running time is not bounded by the bytes that it receives and reads, so it never runs on the
         /// node's event loop.
-        package static let long = Flags(rawValue: 16)
+        package static let longRunning = Flags(rawValue: 16)
         /// May call `CommandContext.continueLater`.
         package static let incremental = Flags(rawValue: 32)
         /// A write that removes data, or delivers a queue's element to a consumer. The few records that it stores are
@@ -27,7 +27,7 @@ package final class Command: Sendable {
     }
 
     /// The positions of the keys among the arguments.
-    package enum Keys: Hashable, Sendable {
+    package enum KeyPositions: Hashable, Sendable {
         case none
         /// Every `step`-th argument from `first` through `last`. A negative `last` counts from the end.
         case range(first: Int, last: Int, step: Int = 1)
@@ -39,9 +39,9 @@ package final class Command: Sendable {
         /// SORT: argument 1, and the argument of the last `STORE`.
         case sort
 
-        package static let one = Keys.range(first: 1, last: 1)
-        package static let two = Keys.range(first: 1, last: 2)
-        package static let all = Keys.range(first: 1, last: -1)
+        package static let one = KeyPositions.range(first: 1, last: 1)
+        package static let two = KeyPositions.range(first: 1, last: 2)
+        package static let all = KeyPositions.range(first: 1, last: -1)
     }
 
     /// The command's name in lower case.
@@ -49,11 +49,11 @@ package final class Command: Sendable {
     /// The number of arguments, including the name. An arity of -n means at least n.
     package let arity: Int
     package let flags: Flags
-    package let keys: Keys
+    package let keys: KeyPositions
     /// The implementation; `nil` for commands that need a connection, which the listener handles.
     package let handler: Handler?
 
-    package init(_ name: String, _ arity: Int, _ flags: Flags = [], keys: Keys = .none, _ handler: Handler?) {
+    package init(_ name: String, _ arity: Int, _ flags: Flags = [], keys: KeyPositions = .none, _ handler: Handler?) {
         self.name = name
         self.arity = arity
         self.flags = flags

@@ -4,9 +4,9 @@ package protocol CommandEnvironment: AnyObject {
     var scripts: (any ScriptEngine)? { get }
     /// Returns the number of blocked clients that wait for the key and arrived before `ticket`.
     /// - Parameter group: if set, only the readers of this consumer group are counted.
-    func waiters(for key: Bytes, in database: Int, type: ValueType, group: Bytes?, before ticket: UInt64?) -> Int
+    func waiterCount(for key: Bytes, in database: Int, type: ValueType, group: Bytes?, before ticket: UInt64?) -> Int
     /// The number of clients subscribed to each pattern.
-    var patterns: [Bytes: Int] { get }
+    var subscriberCountsByPattern: [Bytes: Int] { get }
     /// For each listener, the number of its clients that subscribe to each topic.
     var subscriptions: [[Topic: Int]] { get }
 }
@@ -22,7 +22,7 @@ package final class CommandContext {
         /// The timeout in milliseconds; 0 means forever.
         package var timeout: UInt64
         /// The command to run when a key is ready, if it differs from the original.
-        package var retry: [Bytes]?
+        package var retryArguments: [Bytes]?
     }
 
     /// The approximate length of a RESP value's header and line ending.
@@ -37,7 +37,7 @@ package final class CommandContext {
     /// The RESP version, which determines the structure of a few replies. Scripts change it while they call commands.
     package var version: ProtocolVersion
     /// Whether the client's token permits writes.
-    package var mayWrite = true
+    package var hasWritePermission = true
     /// Whether the command runs outside a transaction or script. Only then can it block or continue later.
     package var isStandalone = true
     /// Whether replies go to a client, so that commands may return `Reply.encoded`.
@@ -51,12 +51,14 @@ package final class CommandContext {
     /// commands a script calls.
     package internal(set) var scriptFlushes: Flushes = Flushes()
     package private(set) var pendingWait: Wait?
-    package private(set) var continuation: Bytes?
+    /// The position that the command has passed to `continueLater` in this run, if any.
+    package private(set) var nextResumePosition: Bytes?
     private var publishedBytes = 0
+    /// The number of records that commands with the flag `removal` have stored.
     private var removalStoreCount = 0
     /// The size of the outbox when the last command started. If that command fails, its messages and events are rolled
     /// back to this savepoint. Like the savepoint for records, it does not nest.
-    private var earlierPublications: Int = 0
+    private var outboxSavepoint: Int = 0
 
     package init(keyspace: Keyspace, environment: any CommandEnvironment, database: Int, version: ProtocolVersion) {
         self.keyspace = keyspace
@@ -72,16 +74,18 @@ package final class CommandContext {
     /// Whether PUBLISH has run.
     package var hasPublished: Bool { publishedBytes > 0 }
     /// Whether every record that the request has stored so far came from a command with the flag `removal`.
-    package var onlyRemoves: Bool { removalStoreCount == keyspace.records.requestStoreCount }
+    package var hasStoredOnlyForRemovals: Bool { removalStoreCount == keyspace.records.requestStoreCount }
 
     /// Runs a resolved command. A `CommandError` becomes the reply, and all other errors are thrown.
     package func call(_ command: Command, _ arguments: [Bytes]) throws -> Reply {
-        guard mayWrite || !command.flags.contains(.write) else { return CommandError.noPermission(command.name).reply }
+        guard hasWritePermission || !command.flags.contains(.write) else {
+            return CommandError.noPermission(command.name).reply
+        }
         guard let handler = command.handler else {
             return CommandError("the '\(command.name)' command is not allowed here").reply
         }
         keyspace.records.beginCommand()
-        earlierPublications = keyspace.outbox.count
+        outboxSavepoint = keyspace.outbox.count
         let earlierStores = keyspace.records.requestStoreCount
         defer {
             if command.flags.contains(.removal) {
@@ -98,7 +102,7 @@ package final class CommandContext {
             return reply
         } catch let error as CommandError {
             keyspace.records.rollBackCommand()
-            keyspace.outbox.rollBack(to: earlierPublications)
+            keyspace.outbox.rollBack(to: outboxSavepoint)
             keyspace.invalidateRootCache()
             return error.reply
         }
@@ -108,7 +112,7 @@ package final class CommandContext {
     /// event loop per key.
     private func prefetchKeys(of command: Command, _ arguments: [Bytes]) throws {
         // Skip long keys. Their stored form contains a hash, which is too expensive to compute twice.
-        let keys = command.keys(in: arguments).prefix(limits.readRecords).filter { $0.count <= 256 }
+        let keys = command.keys(in: arguments).prefix(limits.maximumReadKeys).filter { $0.count <= 256 }
         try keyspace.records.prefetch(keys.map { try keyspace.storedKey($0, in: database) }, upTo: limits.readBytes / 8)
     }
 
@@ -118,7 +122,7 @@ package final class CommandContext {
         let size = reply.size
         try CommandAbort.checkReply(size: earlierBytes + size.bytes)
         try budget.spend(Work.sending(size.bytes))
-        try budget.keep(size.bytes + size.values * Self.framingBytes)
+        try budget.holdForRequest(size.bytes + size.values * Self.framingBytes)
         return reply.encoded(as: version)
     }
 
@@ -169,32 +173,34 @@ package final class CommandContext {
     package func isReady(_ key: Bytes, as type: ValueType) throws -> Bool {
         guard let entry = try ticket == nil ? get(key, as: type) : get(key), entry.type == type else { return false }
         return !isStandalone
-            || entry.count > environment.waiters(for: key, in: database, type: type, group: nil, before: ticket)
+            || entry.count > environment.waiterCount(for: key, in: database, type: type, group: nil, before: ticket)
     }
 
     /// Returns the number of the group's blocked readers that arrived before this client. A read must leave entries for
     /// them.
-    func earlierReaders(of group: Bytes, at key: Bytes) -> Int {
-        isStandalone ? environment.waiters(for: key, in: database, type: .stream, group: group, before: ticket) : 0
+    func earlierReaderCount(of group: Bytes, at key: Bytes) -> Int {
+        isStandalone ? environment.waiterCount(for: key, in: database, type: .stream, group: group, before: ticket) : 0
     }
 
     /// Arranges for the client to block until a key is ready, and for the command to run again then. This method
     /// returns immediately, and the command's handler must return its result.
     /// - Parameter reply: sent on a timeout, or immediately inside a transaction or script.
     package func wait(
-        for keys: [Bytes], type: ValueType, group: Bytes? = nil, timeout: UInt64, retry: [Bytes]? = nil,
+        for keys: [Bytes], type: ValueType, group: Bytes? = nil, timeout: UInt64, retryArguments: [Bytes]? = nil,
         otherwise reply: Reply
     ) -> Reply {
-        if isStandalone { pendingWait = Wait(keys: keys, type: type, group: group, timeout: timeout, retry: retry) }
+        if isStandalone {
+            pendingWait = Wait(keys: keys, type: type, group: group, timeout: timeout, retryArguments: retryArguments)
+        }
         return reply
     }
 
     /// Runs a standalone command again in a later group commit, with `resumePosition` set. The client receives the
     /// sum of the integer replies, or the concatenation of the array replies.
-    package func continueLater(at position: Bytes) { continuation = position }
+    package func continueLater(at position: Bytes) { nextResumePosition = position }
 
     /// Parses the timeout of a blocking command, from seconds to milliseconds.
-    package func timeout(seconds argument: Bytes) throws -> UInt64 {
+    package func parseTimeout(seconds argument: Bytes) throws -> UInt64 {
         let seconds = try argument.double(or: CommandError("timeout is not a float or out of range"))
         guard seconds >= 0 else { throw CommandError("timeout is negative") }
         guard let milliseconds = Int64(exactly: (seconds * 1_000).rounded(.up)),

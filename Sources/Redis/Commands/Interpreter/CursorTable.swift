@@ -6,20 +6,20 @@ import KVProtocols
 /// A cursor is evicted only by cursors in the same pool. In particular, the many steps of a fast iteration cannot evict
 /// the current cursor of a slow iteration.
 package final class CursorTable {
-    /// A bounded map from cursors to positions. It keeps at least the newest `capacity` bytes of positions, and at most
-    /// twice that.
+    /// A bounded map from cursors to positions. It keeps at least the newest `capacityBytes` bytes of positions, and at
+    /// most twice that.
     private struct Pool {
-        let capacity: Int
+        let capacityBytes: Int
         private var current: [UInt64: Bytes] = [:]
         private var previous: [UInt64: Bytes] = [:]
         private var bytes = 0
 
-        init(capacity: Int) { self.capacity = capacity }
+        init(capacityBytes: Int) { self.capacityBytes = capacityBytes }
 
         subscript(cursor: UInt64) -> Bytes? { current[cursor] ?? previous[cursor] }
 
         mutating func add(_ position: Bytes, as cursor: UInt64) {
-            if bytes > capacity { (previous, current, bytes) = (current, [:], 0) }
+            if bytes > capacityBytes { (previous, current, bytes) = (current, [:], 0) }
             current[cursor] = position
             bytes += position.count + 64
         }
@@ -36,18 +36,18 @@ package final class CursorTable {
     private static let longPositionBytes = 1 << 10
 
     /// Whether the running request comes from a token that may only read.
-    package var servesReadOnlyToken = false
+    package var isServingReadOnlyToken = false
     /// The cursors that no client has used yet, in four pools: short positions, long positions, and the same two for
     /// read-only tokens.
-    private var open: [Pool]
+    private var unusedPools: [Pool]
     /// The cursors that a client has used, in two pools, of which the second is for read-only tokens. They are needed
     /// only if the command runs again.
-    private var used: [Pool]
+    private var usedPools: [Pool]
     private var random: SplitMix64
 
-    package init(seed: UInt64, capacity: Int = 4 << 20) {
-        open = [capacity, capacity / 2, capacity / 2, capacity / 4].map(Pool.init)
-        used = [capacity / 4, capacity / 4].map(Pool.init)
+    package init(seed: UInt64, capacityBytes: Int = 4 << 20) {
+        unusedPools = [capacityBytes, capacityBytes / 2, capacityBytes / 2, capacityBytes / 4].map(Pool.init)
+        usedPools = [capacityBytes / 4, capacityBytes / 4].map(Pool.init)
         random = SplitMix64(seed: seed)
     }
 
@@ -56,18 +56,18 @@ package final class CursorTable {
     package func cursor(for position: Bytes?) -> UInt64 {
         guard let position else { return 0 }
         let cursor = random.next() >> 18 | 1
-        open[(servesReadOnlyToken ? 2 : 0) + (position.count > Self.longPositionBytes ? 1 : 0)].add(
+        unusedPools[(isServingReadOnlyToken ? 2 : 0) + (position.count > Self.longPositionBytes ? 1 : 0)].add(
             position, as: cursor)
         return cursor
     }
 
     /// Returns the cursor's position, and marks the cursor as used. `nil` means the start of the iteration.
     package func position(of cursor: UInt64) -> Bytes? {
-        for index in open.indices {
-            guard let position = open[index].remove(cursor) else { continue }
-            used[index / 2].add(position, as: cursor)
+        for index in unusedPools.indices {
+            guard let position = unusedPools[index].remove(cursor) else { continue }
+            usedPools[index / 2].add(position, as: cursor)
             return position
         }
-        return used[0][cursor] ?? used[1][cursor]
+        return usedPools[0][cursor] ?? usedPools[1][cursor]
     }
 }

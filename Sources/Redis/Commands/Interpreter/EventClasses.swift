@@ -46,15 +46,15 @@ package struct EventClasses: OptionSet, Hashable, Sendable, CustomStringConverti
     /// Parses the argument of CONFIG SET.
     /// - Parameter level: the cluster level.
     package init(parsing text: Bytes, level: Int) throws(CommandError) {
-        let failure: String = "CONFIG SET failed (possibly related to argument '\(Self.settingName)') - "
+        let errorPrefix: String = "CONFIG SET failed (possibly related to argument '\(Self.settingName)') - "
         self = []
-        guard text.count <= 256 else { throw CommandError(failure + "the value is longer than 256 bytes") }
+        guard text.count <= 256 else { throw CommandError(errorPrefix + "the value is longer than 256 bytes") }
         for byte in text {
             guard byte != UInt8(ascii: "m") else {
-                throw CommandError(failure + "key miss events are not supported; remove 'm'")
+                throw CommandError(errorPrefix + "key miss events are not supported; remove 'm'")
             }
             guard let letter = Self.letters.first(where: { $0.key == Unicode.Scalar(byte) }) else {
-                throw CommandError(failure + "Invalid event class character. Use 'Ag$lshzxeKEtdn'.")
+                throw CommandError(errorPrefix + "Invalid event class character. Use 'Ag$lshzxeKEtdn'.")
             }
             formUnion(letter.value)
         }

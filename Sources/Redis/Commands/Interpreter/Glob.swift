@@ -2,7 +2,7 @@
 package struct Glob: Hashable, Sendable {
     /// The maximum number of groups of consecutive `*` in a pattern, not counting a group at its end. As in Redis, a
     /// pattern with more groups matches nothing.
-    private static let maximumStars = 1_000
+    private static let maximumStarGroups = 1_000
 
     private static let stepsPerCharge = 4_096
 
@@ -44,7 +44,7 @@ package struct Glob: Hashable, Sendable {
                 position += 1
                 if position == pattern.count { return true }
                 if pattern[position] != UInt8(ascii: "*") { stars += 1 }
-                if stars > Self.maximumStars { return false }
+                if stars > Self.maximumStarGroups { return false }
                 lastStar = (position, index)
             } else if position < pattern.count, let next = match(text[index], at: position, steps: &steps) {
                 (position, index) = (next, index + 1)

@@ -15,13 +15,14 @@ package enum Publication: Sendable {
     package var isEvent: Bool { if case .event = self { true } else { false } }
 
     /// The publication's approximate size in memory.
-    package var bytes: Int {
+    package var memoryBytes: Int {
         switch self {
         case .message(let channel, let message): channel.count + message.count + 64
         case .event(_, let key, _, _): key.count + 64
         }
     }
 
+    /// The messages to deliver. A keyspace event has one for each enabled channel, keyspace and keyevent.
     package var messages: [(channel: Bytes, message: Bytes)] {
         switch self {
         case .message(let channel, let message):
@@ -44,20 +45,20 @@ package struct Outbox {
     package private(set) var publications: [Publication] = []
     /// Whether an event was dropped because it exceeded the memory limit.
     package private(set) var hasOverflowed = false
-    private var bytes: Int = 0
+    private var memoryBytes: Int = 0
 
     package var count: Int { publications.count }
 
     mutating func add(_ publication: Publication) {
-        guard !publication.isEvent || bytes + publication.bytes <= Publication.maximumBytes else {
+        guard !publication.isEvent || memoryBytes + publication.memoryBytes <= Publication.maximumBytes else {
             return hasOverflowed = true
         }
         publications.append(publication)
-        bytes += publication.bytes
+        memoryBytes += publication.memoryBytes
     }
 
     /// Keeps only the first `count` publications.
     package mutating func rollBack(to count: Int) {
-        while publications.count > count, let last = publications.popLast() { bytes -= last.bytes }
+        while publications.count > count, let last = publications.popLast() { memoryBytes -= last.memoryBytes }
     }
 }

@@ -8,7 +8,8 @@ struct ScanOptions {
     private(set) var pattern: Glob?
     private(set) var count = 10
     private(set) var type: String?
-    private let scope: Bytes
+    /// The encoded database and key, with which each position of this iteration starts.
+    private let positionPrefix: Bytes
     private let budget: RequestBudget
 
     /// Parses the arguments.
@@ -19,15 +20,15 @@ struct ScanOptions {
         guard let cursor = arguments.first.flatMap({ UInt64($0.text) }) else { throw CommandError("invalid cursor") }
         // Tag each position with its database and key, so that a cursor of another iteration cannot make this iteration
         // skip elements.
-        var scope: Bytes = [UInt8(context.database), key == nil ? 0 : 1]
-        scope.appendSized(key ?? [])
+        var positionPrefix: Bytes = [UInt8(context.database), key == nil ? 0 : 1]
+        positionPrefix.appendSized(key ?? [])
         let stored = context.environment.cursors.position(of: cursor)
-        position = stored.flatMap { $0.starts(with: scope) ? Array($0.dropFirst(scope.count)) : nil }
-        self.scope = scope
+        position = stored.flatMap { $0.starts(with: positionPrefix) ? Array($0.dropFirst(positionPrefix.count)) : nil }
+        self.positionPrefix = positionPrefix
         budget = context.budget
-        var rest = arguments.dropFirst()
-        while let option = rest.popFirst() {
-            guard let value = rest.popFirst() else { throw CommandError.syntax }
+        var remaining = arguments.dropFirst()
+        while let option = remaining.popFirst() {
+            guard let value = remaining.popFirst() else { throw CommandError.syntax }
             switch option.keyword {
             case "match": pattern = Glob(value)
             case "type" where key == nil: type = value.keyword
@@ -45,6 +46,8 @@ struct ScanOptions {
     /// Builds the reply, which consists of the next cursor and the items.
     /// - Parameter next: the position at which the next call continues; `nil` at the end of the iteration.
     func reply(_ items: [Reply], next: Bytes?, _ context: CommandContext) -> Reply {
-        .array([.text(String(context.environment.cursors.cursor(for: next.map { scope + $0 }))), .array(items)])
+        .array([
+            .text(String(context.environment.cursors.cursor(for: next.map { positionPrefix + $0 }))), .array(items),
+        ])
     }
 }

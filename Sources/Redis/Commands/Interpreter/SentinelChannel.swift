@@ -5,7 +5,7 @@ package enum SentinelChannel {
 
     /// The reserved channels: those of Sentinel's events whose names start with `+` or `-`. The other events are not
     /// reserved, because an application may already use their names.
-    private static let all = Set(
+    private static let reserved = Set(
         """
         +switch-master +reset-master +slave +sentinel -dup-sentinel +sdown -sdown +odown -odown +new-epoch +tilt -tilt \
         +try-failover +elected-leader +selected-slave +promoted-slave +convert-to-slave +fix-slave-config \
@@ -14,6 +14,6 @@ package enum SentinelChannel {
         """.split(separator: " ").map { Array($0.utf8) })
 
     package static func contains(_ channel: Bytes) -> Bool {
-        (channel.first == UInt8(ascii: "+") || channel.first == UInt8(ascii: "-")) && all.contains(channel)
+        (channel.first == UInt8(ascii: "+") || channel.first == UInt8(ascii: "-")) && reserved.contains(channel)
     }
 }

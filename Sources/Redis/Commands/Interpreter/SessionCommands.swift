@@ -11,7 +11,7 @@ enum SessionCommands {
 
     static let pubsub = [
         Command("publish", 3, .write, publish),
-        Command("pubsub", -2, .long, pubsubStatus),
+        Command("pubsub", -2, .longRunning, pubsubStatus),
         Command("subscribe", -2, .noScript, nil),
         Command("unsubscribe", -1, .noScript, nil),
         Command("psubscribe", -2, .noScript, nil),
@@ -61,15 +61,15 @@ enum SessionCommands {
         }
         try context.keyspace.checkLength(message.count)
         try context.publish(message, to: channel)
-        var receivers = try subscribers(of: channel, context)
-        for (pattern, clients) in context.environment.patterns
+        var receiverCount = try subscriberCount(of: channel, context)
+        for (pattern, clients) in context.environment.subscriberCountsByPattern
         where try Glob(pattern).matches(channel, within: context.budget) {
-            receivers += clients
+            receiverCount += clients
         }
-        return .count(receivers)
+        return .count(receiverCount)
     }
 
-    private static func subscribers(of channel: Bytes, _ context: CommandContext) throws -> Int {
+    private static func subscriberCount(of channel: Bytes, _ context: CommandContext) throws -> Int {
         let (listeners, topic) = (context.environment.subscriptions, Topic(channel, isPattern: false))
         try context.budget.spend(listeners.count * (Work.lookup + channel.count))
         return listeners.reduce(0) { $0 + ($1[topic] ?? 0) }
@@ -89,8 +89,8 @@ enum SessionCommands {
             }
             return .array(names.map(Reply.bulk))
         case ("numsub", _):
-            return .array(try arguments[2...].flatMap { [.bulk($0), .count(try subscribers(of: $0, context))] })
-        case ("numpat", 2): return .count(context.environment.patterns.count)
+            return .array(try arguments[2...].flatMap { [.bulk($0), .count(try subscriberCount(of: $0, context))] })
+        case ("numpat", 2): return .count(context.environment.subscriberCountsByPattern.count)
         default: throw CommandError.unknownSubcommand(arguments)
         }
     }
@@ -103,7 +103,7 @@ extension Bytes {
         guard Int32(exactly: number) != nil else {
             throw CommandError("value is out of range, value must between \(Int32.min) and \(Int32.max)")
         }
-        guard (0..<Int64(CommandLimits.databases)).contains(number) else { throw CommandError.databaseOutOfRange }
+        guard (0..<Int64(CommandLimits.databaseCount)).contains(number) else { throw CommandError.databaseOutOfRange }
         return Int(number)
     }
 }

@@ -9,7 +9,7 @@ package struct Topic: Hashable, Sendable {
     package let isPattern: Bool
 
     package init(_ name: Bytes, isPattern: Bool) {
-        nameHash = Key(unchecked: name).code
+        nameHash = Key(unchecked: name).cachedHash
         self.name = name
         self.isPattern = isPattern
     }

@@ -4,19 +4,19 @@ import KVProtocols
 /// are estimated from a sample.
 package struct KeyCount: Hashable, Sendable {
     package var keys: Int = 0
-    package var expiring: Int = 0
+    package var expiringKeys: Int = 0
     /// The sum of the expiring keys' TTLs, in milliseconds. It is a `Double`, because distant expiry times would
     /// overflow an integer.
-    var totalLifetime: Double = 0
+    var totalTTL: Double = 0
 
     package init() {}
 
-    package var averageLifetime: Int { Int(min(totalLifetime / Double(max(expiring, 1)), 9e18)) }
+    package var averageTTL: Int { Int(min(totalTTL / Double(max(expiringKeys, 1)), 9e18)) }
 
     package mutating func add(_ other: KeyCount) {
         keys += other.keys
-        expiring += other.expiring
-        totalLifetime += other.totalLifetime
+        expiringKeys += other.expiringKeys
+        totalTTL += other.totalTTL
     }
 }
 
@@ -26,16 +26,16 @@ package struct KeyCount: Hashable, Sendable {
 /// NUL, and no client can set such a position. The NUL is followed by the database number and the position in that
 /// database.
 package struct CensusStep {
-    package static let start: Bytes = [0, 0]
-    private static let sampledKeys: Int = 64
-    private static let sampledBytes: Int = 256 << 10
+    package static let startPosition: Bytes = [0, 0]
+    private static let maximumSampleKeys: Int = 64
+    private static let maximumSampleBytes: Int = 256 << 10
 
     /// The keys that this step counted, indexed by database number.
-    package private(set) var counts: [KeyCount] = Array(repeating: KeyCount(), count: CommandLimits.databases)
+    package private(set) var counts: [KeyCount] = Array(repeating: KeyCount(), count: CommandLimits.databaseCount)
     /// The step's cost, as a number of listed keys. A kilobyte of values counts as one key.
     package private(set) var cost: Int = 0
     /// The position of the next step; `nil` after the last database.
-    package private(set) var next: Bytes?
+    package private(set) var nextPosition: Bytes?
 
     static func isRequested(_ context: CommandContext) -> Bool { context.resumePosition?.first == 0 }
 
@@ -47,42 +47,44 @@ package struct CensusStep {
         var database: Int = Int(position.dropFirst().first ?? 0)
         var after: Bytes? = position.count > 2 ? Array(position[2...]) : nil
         while database < counts.count, cost < KeyWalk.pageSize {
-            let readBytes: Int = context.keyspace.records.readBytes
+            let readBytesBefore: Int = context.keyspace.records.readBytes
             let page = try context.keyspace.scan(database, after: after, limit: KeyWalk.pageSize)
             counts[database].add(try Self.count(page.keys, in: database, context))
             cost += page.reach == nil ? page.keys.count : KeyWalk.pageSize
-            cost += (context.keyspace.records.readBytes - readBytes) >> 10
+            cost += (context.keyspace.records.readBytes - readBytesBefore) >> 10
             after = page.reach
             if after == nil { database += 1 }
         }
-        next = database < counts.count ? [0, UInt8(database)] + (after ?? []) : nil
+        nextPosition = database < counts.count ? [0, UInt8(database)] + (after ?? []) : nil
     }
 
     private static func count(_ keys: [Bytes], in database: Int, _ context: CommandContext) throws -> KeyCount {
-        let (records, size): (RecordSet, Int) = (context.keyspace.records, min(keys.count, sampledKeys))
-        let sample: [Key] = try (0..<size).map {
-            try context.keyspace.storedKey(keys[$0 * keys.count / size], in: database)
+        let (records, sampleSize): (RecordSet, Int) = (context.keyspace.records, min(keys.count, maximumSampleKeys))
+        let sample: [Key] = try (0..<sampleSize).map {
+            try context.keyspace.storedKey(keys[$0 * keys.count / sampleSize], in: database)
         }
-        var (sampled, lifetimes): (Int, [Double]) = (0, [])
-        let start: Int = records.readBytes
+        var (sampledCount, ttls): (Int, [Double]) = (0, [])
+        let initialReadBytes: Int = records.readBytes
         // Values may be large, so the sample grows in stages: one key, every eighth key, and then all keys of `sample`.
         // The next stage is read only if the values read so far suggest that it fits the byte limit. Each stage is
         // spread evenly over the keys.
-        for step in [sampledKeys, 8, 1] {
-            let part: [Key] = stride(from: 0, to: size, by: step).map { sample[$0] }
-            guard (records.readBytes - start) * part.count <= sampledBytes * sampled else { break }
-            try records.prefetch(part, upTo: sampledBytes)
-            (sampled, lifetimes) = (0, [])
-            for key in part where sampled == 0 || records.readBytes - start <= 4 * sampledBytes {
+        for step in [maximumSampleKeys, 8, 1] {
+            let stage: [Key] = stride(from: 0, to: sampleSize, by: step).map { sample[$0] }
+            guard (records.readBytes - initialReadBytes) * stage.count <= maximumSampleBytes * sampledCount else {
+                break
+            }
+            try records.prefetch(stage, upTo: maximumSampleBytes)
+            (sampledCount, ttls) = (0, [])
+            for key in stage where sampledCount == 0 || records.readBytes - initialReadBytes <= 4 * maximumSampleBytes {
                 let expiresAt: UInt64 = try records.get(key)?.expiresAt ?? 0
-                sampled += 1
-                if expiresAt > context.now { lifetimes.append(Double(expiresAt - context.now)) }
+                sampledCount += 1
+                if expiresAt > context.now { ttls.append(Double(expiresAt - context.now)) }
             }
         }
         var count: KeyCount = KeyCount()
         count.keys = keys.count
-        count.expiring = keys.count * lifetimes.count / max(sampled, 1)
-        count.totalLifetime = lifetimes.reduce(0, +) * Double(count.expiring) / Double(max(lifetimes.count, 1))
+        count.expiringKeys = keys.count * ttls.count / max(sampledCount, 1)
+        count.totalTTL = ttls.reduce(0, +) * Double(count.expiringKeys) / Double(max(ttls.count, 1))
         return count
     }
 
@@ -90,9 +92,9 @@ package struct CensusStep {
     var encoded: Bytes {
         var bytes: Bytes = [0]
         bytes.appendCount(cost)
-        bytes.appendSized(next ?? [])
+        bytes.appendSized(nextPosition ?? [])
         for count in counts {
-            for number in [count.keys, count.expiring, count.averageLifetime] { bytes.appendVarint(UInt64(number)) }
+            for number in [count.keys, count.expiringKeys, count.averageTTL] { bytes.appendVarint(UInt64(number)) }
         }
         return bytes
     }
@@ -102,11 +104,11 @@ package struct CensusStep {
         guard try reader.byte() == 0 else { throw MalformedBytes() }
         cost = Int(min(try reader.varint(), 1 << 20))
         let position: Bytes = try reader.sized()
-        next = position.isEmpty ? nil : position
+        nextPosition = position.isEmpty ? nil : position
         for index in counts.indices {
             counts[index].keys = Int(min(try reader.varint(), 1 << 20))
-            counts[index].expiring = Int(min(try reader.varint(), 1 << 20))
-            counts[index].totalLifetime = Double(try reader.varint()) * Double(counts[index].expiring)
+            counts[index].expiringKeys = Int(min(try reader.varint(), 1 << 20))
+            counts[index].totalTTL = Double(try reader.varint()) * Double(counts[index].expiringKeys)
         }
     }
 }

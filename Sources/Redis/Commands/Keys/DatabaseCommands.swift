@@ -1,7 +1,7 @@
 /// Commands on whole numbered databases.
 enum DatabaseCommands {
     static let all = [
-        Command("dbsize", 1, [.long, .incremental]) { _, context in
+        Command("dbsize", 1, [.longRunning, .incremental]) { _, context in
             if CensusStep.isRequested(context) { return .encoded(try CensusStep(context).encoded) }
             var count = 0
             try KeyWalk.visitAll(context) { count += $0.count }
@@ -21,7 +21,7 @@ enum DatabaseCommands {
         guard arguments.count == 1 || arguments.count == 2 && ["async", "sync"].contains(arguments[1].keyword) else {
             throw CommandError.syntax
         }
-        for number in 0..<CommandLimits.databases where number == database ?? number {
+        for number in 0..<CommandLimits.databaseCount where number == database ?? number {
             try context.keyspace.flush(number)
         }
         // Record the flushes of scripts. Only scripts receive replies that are not encoded.

@@ -5,35 +5,38 @@ enum ExpiryCommands {
         Command("pexpire", -3, .write, keys: .one) { try expire($0, in: .milliseconds, $1) },
         Command("expireat", -3, .write, keys: .one) { try expire($0, in: .unixSeconds, $1) },
         Command("pexpireat", -3, .write, keys: .one) { try expire($0, in: .unixMilliseconds, $1) },
-        Command("ttl", 2, keys: .one) { try report($0[1], in: .seconds, $1) },
-        Command("pttl", 2, keys: .one) { try report($0[1], in: .milliseconds, $1) },
-        Command("expiretime", 2, keys: .one) { try report($0[1], in: .unixSeconds, $1) },
-        Command("pexpiretime", 2, keys: .one) { try report($0[1], in: .unixMilliseconds, $1) },
+        Command("ttl", 2, keys: .one) { try replyWithExpiry($0[1], in: .seconds, $1) },
+        Command("pttl", 2, keys: .one) { try replyWithExpiry($0[1], in: .milliseconds, $1) },
+        Command("expiretime", 2, keys: .one) { try replyWithExpiry($0[1], in: .unixSeconds, $1) },
+        Command("pexpiretime", 2, keys: .one) { try replyWithExpiry($0[1], in: .unixMilliseconds, $1) },
         Command("persist", 2, .write, keys: .one, persist),
     ]
 
+    /// The NX, XX, GT and LT options of EXPIRE and its variants.
     private struct Conditions {
-        private var (ifNone, ifAny, ifLater, ifEarlier) = (false, false, false, false)
+        private var (onlyIfNoExpiry, onlyIfHasExpiry, onlyIfLater, onlyIfEarlier) = (false, false, false, false)
 
         init(_ options: ArraySlice<Bytes>) throws {
             for option in options {
                 switch option.keyword {
-                case "nx": ifNone = true
-                case "xx": ifAny = true
-                case "gt": ifLater = true
-                case "lt": ifEarlier = true
+                case "nx": onlyIfNoExpiry = true
+                case "xx": onlyIfHasExpiry = true
+                case "gt": onlyIfLater = true
+                case "lt": onlyIfEarlier = true
                 default: throw CommandError("Unsupported option \(option.excerpt)")
                 }
             }
-            if ifNone, ifAny || ifLater || ifEarlier {
+            if onlyIfNoExpiry, onlyIfHasExpiry || onlyIfLater || onlyIfEarlier {
                 throw CommandError("NX and XX, GT or LT options at the same time are not compatible")
             }
-            if ifLater, ifEarlier { throw CommandError("GT and LT options at the same time are not compatible") }
+            if onlyIfLater, onlyIfEarlier {
+                throw CommandError("GT and LT options at the same time are not compatible")
+            }
         }
 
         func allowChange(from current: UInt64, to new: UInt64) -> Bool {
-            guard current != 0 else { return !ifAny && !ifLater }
-            return !ifNone && (!ifLater || new > current) && (!ifEarlier || new < current)
+            guard current != 0 else { return !onlyIfHasExpiry && !onlyIfLater }
+            return !onlyIfNoExpiry && (!onlyIfLater || new > current) && (!onlyIfEarlier || new < current)
         }
     }
 
@@ -48,7 +51,7 @@ enum ExpiryCommands {
         return .integer(1)
     }
 
-    private static func report(_ key: Bytes, in form: ExpiryForm, _ context: CommandContext) throws -> Reply {
+    private static func replyWithExpiry(_ key: Bytes, in form: ExpiryForm, _ context: CommandContext) throws -> Reply {
         guard let deadline = try context.expiry(of: key) else { return .integer(-2) }
         return .integer(deadline == 0 ? -1 : form.time(until: deadline, now: context.now))
     }

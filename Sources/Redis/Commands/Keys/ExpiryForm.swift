@@ -17,13 +17,13 @@ enum ExpiryForm {
         }
     }
 
-    private var scale: Int64 { self == .seconds || self == .unixSeconds ? 1_000 : 1 }
+    private var millisecondsPerUnit: Int64 { self == .seconds || self == .unixSeconds ? 1_000 : 1 }
     private var isRelative: Bool { self == .seconds || self == .milliseconds }
 
     /// Converts `time` to milliseconds since 1970. A result below 1 becomes 1, because 0 would mean never.
     /// - Parameter arguments: the command's arguments, for the error message.
     func deadline(_ time: Int64, of arguments: [Bytes], now: UInt64) throws -> UInt64 {
-        let scaled = time.multipliedReportingOverflow(by: scale)
+        let scaled = time.multipliedReportingOverflow(by: millisecondsPerUnit)
         let sum = scaled.partialValue.addingReportingOverflow(isRelative ? Int64(clamping: now) : 0)
         guard !scaled.overflow, !sum.overflow else { throw Self.invalidTime(in: arguments) }
         return UInt64(max(sum.partialValue, 1))
@@ -41,7 +41,8 @@ enum ExpiryForm {
     /// inverse of `deadline`.
     func time(until deadline: UInt64, now: UInt64) -> Int64 {
         let milliseconds = Int64(clamping: isRelative ? deadline - min(now, deadline) : deadline)
-        return milliseconds / scale + (2 * (milliseconds % scale) >= scale ? 1 : 0)
+        return milliseconds / millisecondsPerUnit
+            + (2 * (milliseconds % millisecondsPerUnit) >= millisecondsPerUnit ? 1 : 0)
     }
 
     private static func invalidTime(in arguments: [Bytes]) -> CommandError {

@@ -7,8 +7,11 @@ package struct Flushes: Hashable, Sendable {
 
     /// The number of each flushed database, or `nil` for FLUSHALL.
     package var databases: [Int?] {
-        (0...CommandLimits.databases).filter { bits >> $0 & 1 == 1 }.map { $0 < CommandLimits.databases ? $0 : nil }
+        (0...CommandLimits.databaseCount).filter { bits >> $0 & 1 == 1 }.map {
+            $0 < CommandLimits.databaseCount ? $0 : nil
+        }
     }
 
-    mutating func insert(_ database: Int?) { bits |= 1 << (database ?? CommandLimits.databases) }
+    /// Adds the FLUSHDB of a database, or FLUSHALL if `database` is `nil`.
+    mutating func insert(_ database: Int?) { bits |= 1 << (database ?? CommandLimits.databaseCount) }
 }

@@ -19,7 +19,7 @@ enum KeyCommands {
         Command("copy", -3, .write, keys: .two, copy),
     ]
 
-    private static let sameObject = CommandError("source and destination objects are the same")
+    private static let sameKeyError = CommandError("source and destination objects are the same")
 
     private static func delete(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         .count(try arguments.dropFirst().count(where: context.delete))
@@ -45,7 +45,7 @@ enum KeyCommands {
 
     private static func move(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let (key, database) = (arguments[1], try arguments[2].databaseNumber())
-        guard database != context.database else { throw sameObject }
+        guard database != context.database else { throw sameKeyError }
         guard try !context.keyspace.contains(key, in: database),
             let entry = try context.keyspace.take(key, in: context.database)
         else { return .integer(0) }
@@ -57,15 +57,15 @@ enum KeyCommands {
 
     private static func copy(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let (key, target) = (arguments[1], arguments[2])
-        var (database, replacing, rest) = (context.database, false, arguments[3...])
-        while let option = rest.popFirst()?.keyword {
+        var (database, replacing, options) = (context.database, false, arguments[3...])
+        while let option = options.popFirst()?.keyword {
             switch option {
             case "replace": replacing = true
-            case "db" where !rest.isEmpty: database = try rest.removeFirst().databaseNumber()
+            case "db" where !options.isEmpty: database = try options.removeFirst().databaseNumber()
             default: throw CommandError.syntax
             }
         }
-        guard key != target || database != context.database else { throw sameObject }
+        guard key != target || database != context.database else { throw sameKeyError }
         guard let entry = try context.get(key), try replacing || !context.keyspace.contains(target, in: database) else {
             return .integer(0)
         }

@@ -17,8 +17,8 @@ enum KeyWalk {
         for _ in 0..<(context.isStandalone ? pagesPerStep : maximumPages) {
             let page = try context.keyspace.scan(context.database, prefix: prefix, after: position, limit: pageSize)
             try visit(page.keys)
-            guard let reach = page.reach else { return }
-            position = reach
+            guard let pageEnd = page.reach else { return }
+            position = pageEnd
             if context.isStandalone, allowance.isSpent { break }
         }
         guard context.isStandalone, let position else {
@@ -34,13 +34,13 @@ enum KeyWalk {
     /// that it does not reach the limit.
     struct ReadAllowance {
         private let records: RecordSet
-        private let end: Int
+        private let readBytesLimit: Int
 
         init(_ context: CommandContext) {
             records = context.keyspace.records
-            end = records.readBytes + records.limits.readBytes / 4
+            readBytesLimit = records.readBytes + records.limits.readBytes / 4
         }
 
-        var isSpent: Bool { records.readBytes > end }
+        var isSpent: Bool { records.readBytes > readBytesLimit }
     }
 }

@@ -8,15 +8,16 @@ struct RandomKey {
     private static let maximumScans = 1_024
 
     private let records: RecordSet
-    private let space: Bytes
+    private let databasePrefix: Bytes
     private var remainingScans = maximumScans
 
     static func choose(_ context: CommandContext) throws -> Bytes? {
         let keyspace = context.keyspace
-        var search = RandomKey(records: keyspace.records, space: try keyspace.space(of: context.database))
-        let names = try search.candidates(using: &keyspace.random)
-        for name in names.shuffled(using: &keyspace.random) {
-            if let key = try keyspace.key(at: name, in: search.space) { return key }
+        var search = RandomKey(
+            records: keyspace.records, databasePrefix: try keyspace.spacePrefix(of: context.database))
+        let storedKeys = try search.candidates(using: &keyspace.random)
+        for storedKey in storedKeys.shuffled(using: &keyspace.random) {
+            if let key = try keyspace.redisKey(at: storedKey, in: search.databasePrefix) { return key }
         }
         return nil
     }
@@ -24,33 +25,33 @@ struct RandomKey {
     /// Returns a random run of adjacent stored keys, which is empty if the database is empty. The descent stops early
     /// at the limit on scans.
     private mutating func candidates(using random: inout SplitMix64) throws -> [Key] {
-        guard var first = try next(after: nil, prefix: space) else {
+        guard var first = try nextLiveKey(after: nil, prefix: databasePrefix) else {
             if remainingScans > 0 { return [] }
             throw CommandError("too many deleted keys are waiting to be purged; try again later")
         }
-        var depth = space.count
-        var group = try group(from: first, depth: depth)
-        while !group.isComplete, remainingScans > 0 {
+        var depth = databasePrefix.count
+        var page = try firstPage(ofBranch: first, depth: depth)
+        while !page.isComplete, remainingScans > 0 {
             var branches = [first]
             while branches.count == 1, remainingScans > 0, depth <= first.bytes.count {
-                branches = try self.branches(from: first, depth: depth)
+                branches = try self.childBranches(of: first, depth: depth)
                 depth += 1
             }
             // Accept a small branch with a probability proportional to its size. Otherwise a few unusual keys would be
             // chosen most of the time.
             while remainingScans > 0 {
                 first = branches.randomElement(using: &random) ?? first
-                group = try self.group(from: first, depth: depth)
-                let weight = group.isComplete ? group.keys.count : Self.pageSize
+                page = try self.firstPage(ofBranch: first, depth: depth)
+                let weight = page.isComplete ? page.keys.count : Self.pageSize
                 if branches.count == 1 || Int.random(in: 0..<Self.pageSize, using: &random) < weight { break }
             }
         }
-        return group.keys
+        return page.keys
     }
 
     /// Returns the first page of a branch, and whether that page is the whole branch. The branch consists of the keys
     /// that share their first `depth` bytes with `first`. A key shorter than `depth` forms a branch of its own.
-    private mutating func group(from first: Key, depth: Int) throws -> (keys: [Key], isComplete: Bool) {
+    private mutating func firstPage(ofBranch first: Key, depth: Int) throws -> (keys: [Key], isComplete: Bool) {
         guard first.bytes.count >= depth else { return ([first], true) }
         let prefix = Array(first.bytes.prefix(depth))
         let page = try scan(after: first, limit: Self.pageSize - 1)
@@ -59,10 +60,10 @@ struct RandomKey {
 
     /// Returns the first key of each child branch. Among the keys that share their first `depth` bytes with `first`,
     /// that is the lowest key for each value of the next byte.
-    private mutating func branches(from first: Key, depth: Int) throws -> [Key] {
+    private mutating func childBranches(of first: Key, depth: Int) throws -> [Key] {
         let prefix = Array(first.bytes.prefix(depth))
         var (branches, last) = ([first], first)
-        while let key = try next(after: Self.end(ofBranch: last, depth: depth), prefix: prefix) {
+        while let key = try nextLiveKey(after: Self.end(ofBranch: last, depth: depth), prefix: prefix) {
             if last.bytes.count == depth || key.bytes[depth] != last.bytes[depth] { branches.append(key) }
             last = key
         }
@@ -82,19 +83,20 @@ struct RandomKey {
     }
 
     /// Returns the next live key; `nil` if that key lacks the prefix, or the limit on scans is reached.
-    private mutating func next(after start: Key?, prefix: Bytes) throws -> Key? {
+    private mutating func nextLiveKey(after start: Key?, prefix: Bytes) throws -> Key? {
         var (position, limit) = (start, 1)
         while remainingScans > 0 {
             let page = try scan(after: position, limit: limit)
             if let key = page.keys.first { return key.hasPrefix(prefix) ? key : nil }
-            guard let reach = page.reach, reach.hasPrefix(prefix) else { return nil }
-            (position, limit) = (reach, 2 * Self.pageSize)
+            guard let pageEnd = page.reach, pageEnd.hasPrefix(prefix) else { return nil }
+            (position, limit) = (pageEnd, 2 * Self.pageSize)
         }
         return nil
     }
 
+    /// Scans one page. In the result, `pageEnd` is the last key examined, or `nil` at the end of the database.
     private mutating func scan(after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
         remainingScans -= 1
-        return try records.scan(prefix: space, after: after, limit: limit)
+        return try records.scan(prefix: databasePrefix, after: after, limit: limit)
     }
 }

@@ -3,21 +3,21 @@ import KVProtocols
 /// Commands that list keys.
 enum ScanCommands {
     static let all = [
-        Command("keys", 2, [.long, .incremental], list),
-        Command("scan", -2, .long, scan),
-        Command("randomkey", 1, .long) { _, context in .optional(try RandomKey.choose(context)) },
+        Command("keys", 2, [.longRunning, .incremental], listKeys),
+        Command("scan", -2, .longRunning, scan),
+        Command("randomkey", 1, .longRunning) { _, context in .optional(try RandomKey.choose(context)) },
     ]
 
-    private static func list(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+    private static func listKeys(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let pattern = Glob(arguments[1])
-        var (found, size) = ([Reply](), 0)
+        var (found, replyBytes) = ([Reply](), 0)
         try KeyWalk.visitAll(prefix: pattern.literalPrefix, context) { keys in
             for key in keys where try pattern.matches(key, within: context.budget) {
-                try context.budget.hold(element: key)
+                try context.budget.holdForCommand(element: key)
                 found.append(.bulk(key))
-                size += key.count
+                replyBytes += key.count
             }
-            try CommandAbort.checkReply(size: size)
+            try CommandAbort.checkReply(size: replyBytes)
         }
         return .array(found)
     }
@@ -30,12 +30,12 @@ enum ScanCommands {
         guard let type = options.type else { return options.reply(keys.map(Reply.bulk), next: next, context) }
         // Filtering by type reads each value, so stop early if the values are large.
         let batchSize = max(context.limits.readBytes / 4 / max(context.limits.valueBytes, 1), 1)
-        var (found, rest) = ([Reply](), keys[...])
-        while case let batch = rest.prefix(batchSize), let last = batch.last {
+        var (found, remaining) = ([Reply](), keys[...])
+        while case let batch = remaining.prefix(batchSize), let last = batch.last {
             try context.keyspace.prefetch(batch, in: context.database)
             found += try batch.filter { try typeName(of: $0, context) == type }.map(Reply.bulk)
-            rest = rest.dropFirst(batch.count)
-            if allowance.isSpent, !rest.isEmpty {
+            remaining = remaining.dropFirst(batch.count)
+            if allowance.isSpent, !remaining.isEmpty {
                 next = try position(of: last, context)
                 break
             }
@@ -49,10 +49,10 @@ enum ScanCommands {
         throws -> (keys: [Bytes], next: Bytes?)
     {
         var (keys, next) = ([Bytes](), options.position)
-        for number in 0..<KeyWalk.pagesPerStep {
+        for pageIndex in 0..<KeyWalk.pagesPerStep {
             let page = try context.keyspace.scan(
                 context.database, prefix: options.pattern?.literalPrefix ?? [], after: next,
-                limit: number == 0 ? options.count + 1 : KeyWalk.pageSize)
+                limit: pageIndex == 0 ? options.count + 1 : KeyWalk.pageSize)
             keys += page.keys
             next = page.reach
             if keys.count > options.count {
@@ -65,8 +65,8 @@ enum ScanCommands {
 
     /// The position from which `Keyspace.scan` continues after the key.
     private static func position(of key: Bytes, _ context: CommandContext) throws -> Bytes {
-        let space = try context.keyspace.space(of: context.database)
-        return Array(try context.keyspace.storedKey(key, in: context.database).bytes.dropFirst(space.count))
+        let databasePrefix = try context.keyspace.spacePrefix(of: context.database)
+        return Array(try context.keyspace.storedKey(key, in: context.database).bytes.dropFirst(databasePrefix.count))
     }
 
     /// The name of the key's type. A corrupt value returns `nil`, because an error would keep the iteration from ever

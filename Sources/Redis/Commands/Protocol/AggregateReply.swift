@@ -15,20 +15,20 @@ struct AggregateReply {
     private let kind: Kind
     private let budget: RequestBudget
     private let version: ProtocolVersion
-    private let isEncoded: Bool
+    private let encodesValues: Bool
     private var output = Bytes()
     private var values: [Reply] = []
-    private var appended = 0
+    private var encodedCount = 0
 
     /// - Parameter count: exactly how many values will follow. A map entry or a pair counts as two values.
     init(_ kind: Kind, count: Int, _ context: CommandContext) throws {
         self.kind = kind
         budget = context.budget
         version = context.version
-        isEncoded = context.encodesReplies
+        encodesValues = context.encodesReplies
         try CommandAbort.checkReply(size: count * Self.minimumValueBytes)
         try budget.spend(count * Work.value)
-        guard isEncoded else { return }
+        guard encodesValues else { return }
         switch (kind, version) {
         case (.array, _), (_, .resp2): output.appendHeader("*", Int64(count))
         case (.map, .resp3): output.appendHeader("%", Int64(count / 2))
@@ -38,22 +38,22 @@ struct AggregateReply {
     }
 
     mutating func append(_ value: Reply) throws {
-        guard isEncoded else {
+        guard encodesValues else {
             let size = value.size
-            try budget.hold(size.bytes + size.values * (Footprint.array + Footprint.slots))
+            try budget.holdForCommand(size.bytes + size.values * (Footprint.array + Footprint.slots))
             return values.append(value)
         }
         let before = output.count
-        if kind == .pairs, version == .resp3, appended.isMultiple(of: 2) { output.appendHeader("*", 2) }
+        if kind == .pairs, version == .resp3, encodedCount.isMultiple(of: 2) { output.appendHeader("*", 2) }
         value.write(to: &output, as: version)
-        appended += 1
+        encodedCount += 1
         try CommandAbort.checkReply(size: output.count)
         // Charge 50% extra, because a growing array has spare capacity.
-        try budget.hold((output.count - before) * 3 / 2)
+        try budget.holdForCommand((output.count - before) * 3 / 2)
     }
 
     var reply: Reply {
-        if isEncoded { return .encoded(output) }
+        if encodesValues { return .encoded(output) }
         switch kind {
         case .array: return .array(values)
         case .map: return .map(values)

@@ -41,7 +41,7 @@ package struct CommandError: Error, Hashable, Sendable {
 package struct CommandAbort: Error, Hashable, Sendable {
     package let error: CommandError
     /// Whether the cause is an exceeded limit on writes. The limits on writes are lower on a full disk.
-    package private(set) var exceedsWrites = false
+    package private(set) var exceedsWriteLimit = false
 
     package init(_ error: CommandError) { self.error = error }
 
@@ -61,7 +61,7 @@ package struct CommandAbort: Error, Hashable, Sendable {
     /// - Parameter limit: the exceeded limit, including its unit.
     static func overWriteLimit(_ limit: String) -> CommandAbort {
         var abort = overLimit("writes more than \(limit)")
-        abort.exceedsWrites = true
+        abort.exceedsWriteLimit = true
         return abort
     }
 }

@@ -6,8 +6,8 @@ extension Bytes {
 
     /// Formats a number as the shortest text that parses back to the same number, as Redis 7.2 prints scores.
     package init(double: Double) {
-        if let whole = Int64(exactly: double), whole.magnitude < 100_000_000_000_000_000 {
-            self = whole == 0 && double.sign == .minus ? Array("-0".utf8) : Bytes(integer: whole)
+        if let integer = Int64(exactly: double), integer.magnitude < 100_000_000_000_000_000 {
+            self = integer == 0 && double.sign == .minus ? Array("-0".utf8) : Bytes(integer: integer)
         } else {
             self = Array(double.description.utf8)
         }
@@ -16,11 +16,11 @@ extension Bytes {
     mutating func appendDecimal(_ number: Int64) {
         if number < 0 { append(UInt8(ascii: "-")) }
         let start = count
-        var rest = number.magnitude
+        var remaining = number.magnitude
         repeat {
-            append(UInt8(ascii: "0") + UInt8(rest % 10))
-            rest /= 10
-        } while rest > 0
+            append(UInt8(ascii: "0") + UInt8(remaining % 10))
+            remaining /= 10
+        } while remaining > 0
         var (low, high) = (start, count - 1)
         while low < high {
             swapAt(low, high)
@@ -48,8 +48,10 @@ extension Bytes {
     package var asDouble: Double? {
         guard count <= 5_120, !contains(0), let number = Double(text), !number.isNaN else { return nil }
         if number == 0 {
-            let marker = UInt8(ascii: contains { $0 | 0x20 == UInt8(ascii: "x") } ? "p" : "e")
-            if prefix(while: { $0 | 0x20 != marker }).contains(where: { !"+-.0xX".utf8.contains($0) }) { return nil }
+            let exponentMarker = UInt8(ascii: contains { $0 | 0x20 == UInt8(ascii: "x") } ? "p" : "e")
+            if prefix(while: { $0 | 0x20 != exponentMarker }).contains(where: { !"+-.0xX".utf8.contains($0) }) {
+                return nil
+            }
         }
         return number.isInfinite && !contains(where: { $0 | 0x20 == UInt8(ascii: "i") }) ? nil : number
     }

@@ -7,7 +7,7 @@ extension Keyspace {
     private static let scriptRetention: UInt64 = 24 * 3_600_000
     /// The TTL of a script's record. It is an hour longer than `scriptRetention`, so that the record is rewritten at
     /// most once an hour.
-    private static let scriptLifetime = scriptRetention + 3_600_000
+    private static let scriptTTL = scriptRetention + 3_600_000
 
     /// Returns the text of a script, and notes whether its TTL needs renewal. The executor renews the TTL later,
     /// because the current command may be unable to write.
@@ -18,7 +18,7 @@ extension Keyspace {
     }
 
     func storeExpiringScript(_ text: Bytes, at key: Key) throws {
-        try records.put(key, RecordSet.Value(text, expiresAt: records.now + Self.scriptLifetime))
+        try records.put(key, RecordSet.Value(text, expiresAt: records.now + Self.scriptTTL))
     }
 
     /// Extends a script's TTL if less than `scriptRetention` remains. Does nothing if the script no longer exists or

@@ -3,19 +3,19 @@ package enum SHA1 {
     private typealias State = (UInt32, UInt32, UInt32, UInt32, UInt32)
 
     /// The digest as 40 lower-case hexadecimal digits.
-    package static func hexadecimal(_ message: Bytes) -> Bytes {
+    package static func hexDigest(_ message: Bytes) -> Bytes {
         var state: State = (0x6745_2301, 0xEFCD_AB89, 0x98BA_DCFE, 0x1032_5476, 0xC3D2_E1F0)
-        let whole = message.count / 64 * 64
-        var tail = Bytes(repeating: 0, count: message.count - whole < 56 ? 64 : 128)
-        tail.replaceSubrange(0..<message.count - whole, with: message[whole...])
-        tail[message.count - whole] = 0x80
+        let fullBlockBytes = message.count / 64 * 64
+        var tail = Bytes(repeating: 0, count: message.count - fullBlockBytes < 56 ? 64 : 128)
+        tail.replaceSubrange(0..<message.count - fullBlockBytes, with: message[fullBlockBytes...])
+        tail[message.count - fullBlockBytes] = 0x80
         for index in 0..<8 {
             tail[tail.count - 1 - index] = UInt8(truncatingIfNeeded: (message.count * 8) >> (8 * index))
         }
 
         var words = [UInt32](repeating: 0, count: 80)
-        for start in stride(from: 0, to: whole, by: 64) { absorb(message, at: start, &words, &state) }
-        for start in stride(from: 0, to: tail.count, by: 64) { absorb(tail, at: start, &words, &state) }
+        for start in stride(from: 0, to: fullBlockBytes, by: 64) { processBlock(message, at: start, &words, &state) }
+        for start in stride(from: 0, to: tail.count, by: 64) { processBlock(tail, at: start, &words, &state) }
 
         var digits = Bytes()
         digits.reserveCapacity(40)
@@ -28,7 +28,7 @@ package enum SHA1 {
         return digits
     }
 
-    private static func absorb(_ bytes: Bytes, at start: Int, _ words: inout [UInt32], _ state: inout State) {
+    private static func processBlock(_ bytes: Bytes, at start: Int, _ words: inout [UInt32], _ state: inout State) {
         bytes.withUnsafeBytes { block in
             for index in 0..<16 {
                 words[index] = block.loadUnaligned(fromByteOffset: start + 4 * index, as: UInt32.self).bigEndian

@@ -16,8 +16,8 @@ enum ScriptCommands {
         Command("script", -2, flags, runSubcommand),
     ]
 
-    private static let flags: Command.Flags = [.mayWrite, .long, .noScript]
-    private static let noScript = CommandError(code: "NOSCRIPT", "No matching script. Please use EVAL.")
+    private static let flags: Command.Flags = [.mayWrite, .longRunning, .noScript]
+    private static let noScriptError = CommandError(code: "NOSCRIPT", "No matching script. Please use EVAL.")
 
     private static func engine(of context: CommandContext) throws -> any ScriptEngine {
         guard let engine = context.environment.scripts else { throw CommandError("scripting is not available") }
@@ -30,17 +30,17 @@ enum ScriptCommands {
         _ arguments: [Bytes], _ context: CommandContext, isReadOnly: Bool,
         find: (Bytes, CommandContext) throws -> Script
     ) throws -> Reply {
-        let count = try arguments[2].integer()
-        guard count <= arguments.count - 3 else {
+        let keyCount = try arguments[2].integer()
+        guard keyCount <= arguments.count - 3 else {
             throw CommandError("Number of keys can't be greater than number of args")
         }
-        guard count >= 0 else { throw CommandError("Number of keys can't be negative") }
+        guard keyCount >= 0 else { throw CommandError("Number of keys can't be negative") }
         let script = try find(arguments[1], context)
         guard !isReadOnly || !script.hasShebang || script.isReadOnly else {
             return .failure("ERR Can not execute a script with write flag using *_ro command.")
         }
         let run = ScriptRun(
-            script: script, keys: arguments[3..<3 + Int(count)], arguments: arguments[(3 + Int(count))...],
+            script: script, keys: arguments[3..<3 + Int(keyCount)], arguments: arguments[(3 + Int(keyCount))...],
             context: context, isReadOnly: isReadOnly || script.isReadOnly)
         return try run.perform(with: engine(of: context))
     }
@@ -50,7 +50,7 @@ enum ScriptCommands {
         let script = try compile(text, context)
         let key = try context.keyspace.scriptKey(script.digest)
         let isDiskFull = context.keyspace.isFullDiskMode
-        if try context.keyspace.useScript(at: key) != text, context.mayWrite, !isDiskFull,
+        if try context.keyspace.useScript(at: key) != text, context.hasWritePermission, !isDiskFull,
             text.count <= context.limits.valueBytes
         {
             try context.keyspace.storeExpiringScript(text, at: key)
@@ -60,8 +60,8 @@ enum ScriptCommands {
 
     private static func compile(_ text: Bytes, _ context: CommandContext) throws -> Script {
         try context.budget.spend(Work.digesting(text.count))
-        let (engine, digest) = (try engine(of: context), SHA1.hexadecimal(text))
-        if let script = engine.cached(digest) { return script }
+        let (engine, digest) = (try engine(of: context), SHA1.hexDigest(text))
+        if let script = engine.cachedScript(digest) { return script }
         let script = try Script(text, digest: digest)
         try engine.compile(script, in: context)
         return script
@@ -70,9 +70,9 @@ enum ScriptCommands {
     private static func evaluateStored(_ arguments: [Bytes], _ context: CommandContext, isReadOnly: Bool) throws
         -> Reply
     {
-        guard arguments[1].count == 40 else { throw noScript }
+        guard arguments[1].count == 40 else { throw noScriptError }
         return try evaluate(arguments, context, isReadOnly: isReadOnly) { name, context in
-            guard let script = try stored(name, context) else { throw noScript }
+            guard let script = try storedScript(name, context) else { throw noScriptError }
             return script
         }
     }
@@ -80,15 +80,15 @@ enum ScriptCommands {
     /// Looks up a script by its digest. The stored record decides whether a script exists, because the `ScriptEngine`'s
     /// cache does not see SCRIPT FLUSH or rollbacks. A corrupt record is treated as missing, so that clients send the
     /// script again.
-    private static func stored(_ name: Bytes, _ context: CommandContext) throws -> Script? {
+    private static func storedScript(_ name: Bytes, _ context: CommandContext) throws -> Script? {
         guard name.count == 40 else { return nil }
         let digest = name.map { $0 &- 0x41 < 6 ? $0 | 0x20 : $0 }
         guard digest.allSatisfy({ $0 &- 0x30 < 10 || $0 &- 0x61 < 6 }),
             let text = try context.keyspace.useScript(at: context.keyspace.scriptKey(digest))
         else { return nil }
-        if let script = context.environment.scripts?.cached(digest) { return script }
+        if let script = context.environment.scripts?.cachedScript(digest) { return script }
         try context.budget.spend(Work.digesting(text.count))
-        return SHA1.hexadecimal(text) == digest ? try Script(text, digest: digest) : nil
+        return SHA1.hexDigest(text) == digest ? try Script(text, digest: digest) : nil
     }
 
     // MARK: SCRIPT
@@ -96,7 +96,8 @@ enum ScriptCommands {
     private static func runSubcommand(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         switch (arguments[1].keyword, arguments.count) {
         case ("load", 3): return try load(arguments[2], context)
-        case ("exists", 3...): return .array(try arguments[2...].map { .count(try stored($0, context) == nil ? 0 : 1) })
+        case ("exists", 3...):
+            return .array(try arguments[2...].map { .count(try storedScript($0, context) == nil ? 0 : 1) })
         case ("flush", _): return try flush(arguments, context)
         // Commands run one at a time, so any script has ended by now.
         case ("kill", 2): throw CommandError(code: "NOTBUSY", "No scripts in execution right now.")
@@ -108,7 +109,7 @@ enum ScriptCommands {
     }
 
     private static func load(_ text: Bytes, _ context: CommandContext) throws -> Reply {
-        guard context.mayWrite else { throw CommandError.noPermission("script|load") }
+        guard context.hasWritePermission else { throw CommandError.noPermission("script|load") }
         try context.keyspace.checkLength(text.count)
         let digest = try compile(text, context).digest
         let (key, value) = (try context.keyspace.scriptKey(digest), RecordSet.Value(text))
@@ -117,7 +118,7 @@ enum ScriptCommands {
     }
 
     private static func flush(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        guard context.mayWrite else { throw CommandError.noPermission("script|flush") }
+        guard context.hasWritePermission else { throw CommandError.noPermission("script|flush") }
         guard arguments.count == 2 || arguments.count == 3 && ["sync", "async"].contains(arguments[2].keyword) else {
             throw CommandError("SCRIPT FLUSH only support SYNC|ASYNC option")
         }

@@ -3,7 +3,7 @@
 /// A script that exceeds the interpreter's limits is stopped with a `CommandAbort`.
 package protocol ScriptEngine: AnyObject {
     /// The script with this digest, if it is still cached in compiled form.
-    func cached(_ digest: Bytes) -> Script?
+    func cachedScript(_ digest: Bytes) -> Script?
 
     /// Compiles the script.
     /// - Throws: `CommandError` if the script has a syntax error.
@@ -46,19 +46,19 @@ package struct ScriptRun {
         guard let command = CommandTable.command(named: arguments.first ?? []) else {
             return .failure("ERR Invalid command passed to redis.acl_check_cmd()")
         }
-        return .boolean(context.mayWrite || !command.flags.contains(.write))
+        return .boolean(context.hasWritePermission || !command.flags.contains(.write))
     }
 
     /// Runs the script, and then restores the context's settings, such as the database that the script has selected.
     func perform(with engine: any ScriptEngine) throws -> Reply {
-        let saved = (context.database, context.version, context.mayWrite, context.isStandalone)
+        let saved = (context.database, context.version, context.hasWritePermission, context.isStandalone)
         let encodesReplies = context.encodesReplies
         defer {
-            (context.database, context.version, context.mayWrite, context.isStandalone) = saved
+            (context.database, context.version, context.hasWritePermission, context.isStandalone) = saved
             context.encodesReplies = encodesReplies
         }
         (context.isStandalone, context.encodesReplies) = (false, false)
-        if isReadOnly { context.mayWrite = false }
+        if isReadOnly { context.hasWritePermission = false }
         return try engine.run(self)
     }
 }

@@ -6,12 +6,12 @@ package struct MalformedBytes: Error {
 extension Bytes {
     /// Appends an unsigned LEB128 number.
     package mutating func appendVarint(_ number: UInt64) {
-        var rest = number
-        while rest >= 0x80 {
-            append(UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
+        var remaining = number
+        while remaining >= 0x80 {
+            append(UInt8(truncatingIfNeeded: remaining) | 0x80)
+            remaining >>= 7
         }
-        append(UInt8(rest))
+        append(UInt8(remaining))
     }
 
     package mutating func appendCount(_ count: Int) { appendVarint(UInt64(clamping: count)) }
@@ -72,11 +72,13 @@ package struct ByteReader {
         return number
     }
 
+    /// Reads eight bytes, big-endian.
     package mutating func fixed() throws -> UInt64 {
         let start = try skip(8).lowerBound
         return bytes.withUnsafeBytes { UInt64(bigEndian: $0.loadUnaligned(fromByteOffset: start, as: UInt64.self)) }
     }
 
+    /// Reads a length and then that many bytes.
     package mutating func sized() throws -> Bytes { try take(length()) }
 
     package mutating func take(_ length: Int) throws -> Bytes {
@@ -92,6 +94,7 @@ package struct ByteReader {
         return offset..<offset + length
     }
 
+    /// Reads a number of items, and then each item by calling `item`.
     package mutating func list<Item>(_ item: (inout ByteReader) throws -> Item) throws -> [Item] {
         let length = try length()
         var items: [Item] = []

@@ -58,13 +58,13 @@ package struct Entry: Hashable, Sendable {
     /// The number of a collection's elements.
     package var count = 0
     /// The random ID under which a collection's pages are stored; 0 until the collection gets its first page.
-    package var tree: UInt64 = 0
+    package var treeID: UInt64 = 0
     /// The number of records under the tree ID.
     package var pageCount = 0
     /// The due time of the reclaim task that deletes the collection's pages after its expiry; 0 if there is no such
     /// task. The time identifies the task. It cannot be derived from `expiresAt`, because a restore shifts `expiresAt`
     /// slightly.
-    var expiryTaskDue: UInt64 = 0
+    var expiryTaskDueAt: UInt64 = 0
 
     package init(type: ValueType = .string, payload: Bytes, expiresAt: UInt64 = 0) {
         self.type = type
@@ -83,16 +83,16 @@ package struct Entry: Hashable, Sendable {
         try reader.skip(reader.length())
         if type != .string {
             count = try reader.count()
-            tree = try reader.varint()
+            treeID = try reader.varint()
             pageCount = try reader.count()
         }
-        if pageCount > 0 { expiryTaskDue = try reader.varint() }
+        if pageCount > 0 { expiryTaskDueAt = try reader.varint() }
         payload = try reader.take(reader.remaining)
     }
 
     /// Extracts the full Redis key from a record's value. The value contains it if the key was too long and is stored
     /// in truncated form.
-    package static func key(in stored: Bytes) throws -> Bytes {
+    package static func fullKey(in stored: Bytes) throws -> Bytes {
         var reader = try Envelope.open(stored)
         try reader.skip(1)
         return try reader.sized()
@@ -100,7 +100,7 @@ package struct Entry: Hashable, Sendable {
 
     /// Encodes the entry as a record.
     /// - Parameter fullKey: the full Redis key, if its stored form is truncated.
-    func stored(fullKey: Bytes?) -> RecordSet.Value {
+    func encoded(fullKey: Bytes?) -> RecordSet.Value {
         if type == .string, fullKey == nil, !Envelope.isPresent(in: payload) {
             return RecordSet.Value(payload, expiresAt: expiresAt)
         }
@@ -109,9 +109,9 @@ package struct Entry: Hashable, Sendable {
         bytes.appendSized(fullKey ?? [])
         if type != .string {
             bytes.appendCount(count)
-            bytes.appendVarint(tree)
+            bytes.appendVarint(treeID)
             bytes.appendCount(pageCount)
-            if pageCount > 0 { bytes.appendVarint(expiryTaskDue) }
+            if pageCount > 0 { bytes.appendVarint(expiryTaskDueAt) }
         }
         bytes += payload
         return RecordSet.Value(bytes, expiresAt: expiresAt)

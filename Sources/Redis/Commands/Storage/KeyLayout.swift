@@ -18,34 +18,34 @@ package struct KeyLayout: Hashable, Sendable {
         prefix = Array("{\(name)}".utf8)
     }
 
-    package var root: Key { key("!root") }
+    package var rootKey: Key { key("!root") }
 
     /// The prefix of the keys in a space. A space is the key range that holds one numbered database. The initial spaces
     /// have the IDs 0 to 15, and later spaces have random IDs.
-    package func space(_ space: UInt64) -> Bytes {
+    package func spacePrefix(_ space: UInt64) -> Bytes {
         prefix + "\(String(space, radix: space < 16 ? 10 : 16))/".utf8
     }
 
     /// The prefix of a collection's pages.
-    package func pages(of tree: UInt64) -> Bytes { prefix + "!p/\(String(tree, radix: 16))/".utf8 }
+    package func pagesPrefix(of tree: UInt64) -> Bytes { prefix + "!p/\(String(tree, radix: 16))/".utf8 }
 
-    package func page(_ number: UInt64, of tree: UInt64) -> Key {
-        Key(unchecked: pages(of: tree) + String(number, radix: 16).utf8)
+    package func pageKey(_ number: UInt64, of tree: UInt64) -> Key {
+        Key(unchecked: pagesPrefix(of: tree) + String(number, radix: 16).utf8)
     }
 
-    package func scripts(generation: UInt64) -> Bytes { prefix + "!s/\(String(generation, radix: 16))/".utf8 }
+    package func scriptsPrefix(generation: UInt64) -> Bytes { prefix + "!s/\(String(generation, radix: 16))/".utf8 }
 
     /// The key of the deduplication record of the listener with the ID `sender`. Parts 1 and higher are the record's
     /// continuations.
-    package func deduplication(sender: UInt64, part: Int) -> Key { key("!d/\(String(sender, radix: 16))/\(part)") }
+    package func deduplicationKey(sender: UInt64, part: Int) -> Key { key("!d/\(String(sender, radix: 16))/\(part)") }
 
-    package var deduplicationRecords: Bytes { prefix + "!d/".utf8 }
+    package var deduplicationPrefix: Bytes { prefix + "!d/".utf8 }
 
     /// The prefix of the parts of a `WriteSet`.
-    package func writeSet(_ id: UInt64) -> Bytes { prefix + "!w/\(String(id, radix: 16))/".utf8 }
+    package func writeSetPrefix(_ id: UInt64) -> Bytes { prefix + "!w/\(String(id, radix: 16))/".utf8 }
 
     /// The prefix of the reclaim tasks, which sort by their due time.
-    package var reclaimQueue: Bytes { prefix + "!r/".utf8 }
+    package var reclaimTasksPrefix: Bytes { prefix + "!r/".utf8 }
 
     private func key(_ suffix: String) -> Key { Key(unchecked: prefix + suffix.utf8) }
 
@@ -53,17 +53,17 @@ package struct KeyLayout: Hashable, Sendable {
 
     /// Builds the stored key for a Redis key: the prefix of its space, followed by the escaped key.
     /// - Returns: the stored key, and whether it was truncated. The record's value must then hold the full Redis key.
-    static func stored(_ key: Bytes, in space: Bytes) -> (key: Key, isTruncated: Bool) {
+    static func storedKey(_ key: Bytes, in spacePrefix: Bytes) -> (key: Key, isTruncated: Bool) {
         var bytes = Bytes()
-        bytes.reserveCapacity(space.count + min(key.count, maximumEscapedLength))
-        bytes += space
+        bytes.reserveCapacity(spacePrefix.count + min(key.count, maximumEscapedLength))
+        bytes += spacePrefix
         if key.count <= maximumEscapedLength, key.allSatisfy({ $0 &- 1 < 0x7F && $0 != UInt8(ascii: "%") }) {
             bytes += key
             return (Key(unchecked: bytes), false)
         }
-        let cutLength = space.count + maximumEscapedLength - truncationMarker.count - 2 * SHA256.byteCount
-        var (index, cut) = (0, bytes.count)
-        while index < key.count, bytes.count <= space.count + maximumEscapedLength {
+        let maximumKeptLength = spacePrefix.count + maximumEscapedLength - truncationMarker.count - 2 * SHA256.byteCount
+        var (index, keptLength) = (0, bytes.count)
+        while index < key.count, bytes.count <= spacePrefix.count + maximumEscapedLength {
             let length = characterLength(in: key, at: index)
             if length == 0 {
                 bytes += ((key[index] < 16 ? "%0" : "%") + String(key[index], radix: 16, uppercase: true)).utf8
@@ -71,27 +71,29 @@ package struct KeyLayout: Hashable, Sendable {
                 bytes += key[index..<index + length]
             }
             index += max(length, 1)
-            if bytes.count <= cutLength { cut = bytes.count }
+            if bytes.count <= maximumKeptLength { keptLength = bytes.count }
         }
-        guard bytes.count > space.count + maximumEscapedLength else { return (Key(unchecked: bytes), false) }
-        return (Key(unchecked: bytes[..<cut] + truncationMarker + SHA256.hexadecimal(key).utf8), true)
+        guard bytes.count > spacePrefix.count + maximumEscapedLength else { return (Key(unchecked: bytes), false) }
+        return (Key(unchecked: bytes[..<keptLength] + truncationMarker + SHA256.hexDigest(key).utf8), true)
     }
 
     /// Decodes the part of a stored key that follows the prefix of its space, and returns the Redis key. Returns `nil`
     /// if the key was truncated or is not escaped correctly.
     package static func unescaped(_ stored: ArraySlice<UInt8>) -> Bytes? {
         guard stored.contains(UInt8(ascii: "%")) else { return Array(stored) }
-        var (key, rest) = (Bytes(), stored)
-        while let byte = rest.popFirst() {
+        var (key, remaining) = (Bytes(), stored)
+        while let byte = remaining.popFirst() {
             guard byte == UInt8(ascii: "%") else {
                 key.append(byte)
                 continue
             }
-            guard rest.count >= 2, let code = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16) else {
+            guard remaining.count >= 2,
+                let code = UInt8(String(decoding: remaining.prefix(2), as: UTF8.self), radix: 16)
+            else {
                 return nil
             }
             key.append(code)
-            rest = rest.dropFirst(2)
+            remaining = remaining.dropFirst(2)
         }
         return key
     }

@@ -1,7 +1,7 @@
 import KVProtocols
 
 /// Reads and writes Redis keys and their entries, on top of a group commit's records. Database numbers must be below
-/// `CommandLimits.databases`.
+/// `CommandLimits.databaseCount`.
 ///
 /// Each numbered database is stored in a *space*, a key range that the `Root` record assigns to it. A collection is
 /// stored as a *head* under its key and, if it is large, as a *tree* of pages. docs/maintainers/redis-internals.md
@@ -15,7 +15,7 @@ package final class Keyspace {
     /// validates the page.
     package let stamp: UInt64
     /// The cluster level, which decides the formats that may be written.
-    package var level: Int = ClusterLevel.newest
+    package var clusterLevel: Int = ClusterLevel.newest
     /// Whether this group commit runs on a full disk, which accepts only deletes. The caller must then call
     /// `UnrecordedGarbage(replacingTasksOf:)` at the end of each request.
     package var isFullDiskMode = false
@@ -26,11 +26,11 @@ package final class Keyspace {
     /// pages are not reclaimed.
     package var allowsBlindWrites: Bool = false
     /// The ID of the write set that is waiting for disk space, if there is one.
-    package var pendingWriteSet: UInt64?
+    package var pendingWriteSetID: UInt64?
     /// The trees that become garbage if this group commit succeeds, and whose reclaim tasks a full disk cannot store.
     package var unrecordedGarbage = UnrecordedGarbage()
     /// The earliest due time of the reclaim tasks that were written, in milliseconds since 1970.
-    package private(set) var earliestTaskDue: UInt64?
+    package private(set) var earliestTaskDueAt: UInt64?
     /// The collections that were written and the streams that were removed, for which clients may be waiting.
     package private(set) var changedCollections: [(database: Int, key: Bytes, type: ValueType)] = []
     /// The root's record before this group commit, once `loadRoot` has read it.
@@ -77,48 +77,49 @@ package final class Keyspace {
     /// tree. If the new entry has expired, or is an empty collection other than a stream, the key is deleted instead.
     /// - Parameter isAlwaysNew: emits the `new` event even if the key exists, as RENAME and COPY do in Redis.
     package func put(_ key: Bytes, _ entry: Entry, in database: Int, isAlwaysNew: Bool = false) throws {
-        let (name, isTruncated) = try name(of: key, in: database)
+        let (recordKey, isTruncated) = try encodedKey(of: key, in: database)
         if entry.type == .string { try checkLength(entry.payload.count) }
-        let isBlind: Bool = try allowsBlindWrites && records.peek(name).map { Envelope.isPresent(in: $0.bytes) } != true
-        let old = isBlind ? nil : try head(at: name)
+        let skipsComparison: Bool =
+            try allowsBlindWrites && records.peek(recordKey).map { Envelope.isPresent(in: $0.bytes) } != true
+        let old = skipsComparison ? nil : try head(at: recordKey)
         var entry = entry
-        entry.expiryTaskDue = entry.expiresAt
+        entry.expiryTaskDueAt = entry.expiresAt
         let isEmpty = entry.count == 0 && entry.type != .string && entry.type != .stream
         let isKept = !isEmpty && (entry.expiresAt == 0 || entry.expiresAt > records.now)
-        if isBlind, reports(.expired) { try records.compareIfExpired(name) }
-        if !isEmpty, reports(.new), try isAlwaysNew || records.peek(name) == nil {
+        if skipsComparison, emitsEvents(.expired) { try records.compareIfExpired(recordKey) }
+        if !isEmpty, emitsEvents(.new), try isAlwaysNew || records.peek(recordKey) == nil {
             notify(.new, "new", key, in: database)
         }
-        try moveExpiryTask(of: name, from: old, to: isKept ? entry : nil)
-        if let old, old.tree != entry.tree { try reclaim(old, at: name) }
-        if !isKept { try reclaim(entry, at: name) }
+        try moveExpiryTask(of: recordKey, from: old, to: isKept ? entry : nil)
+        if let old, old.treeID != entry.treeID { try scheduleReclaim(old, at: recordKey) }
+        if !isKept { try scheduleReclaim(entry, at: recordKey) }
         if old?.type == .stream { try noteChange(of: key, in: database, type: .stream) }
         if isKept, entry.type != .string { try noteChange(of: key, in: database, type: entry.type) }
-        try records.put(name, isKept ? entry.stored(fullKey: isTruncated ? key : nil) : nil)
+        try records.put(recordKey, isKept ? entry.encoded(fullKey: isTruncated ? key : nil) : nil)
     }
 
     private func noteChange(of key: Bytes, in database: Int, type: ValueType) throws {
         guard changedCollections.last.map({ $0 != (database, key, type) }) ?? true else { return }
-        try budget.keep(Footprint.slots + Footprint.of(key))
+        try budget.holdForRequest(Footprint.slots + Footprint.of(key))
         changedCollections.append((database, key, type))
     }
 
     /// Deletes the key, and returns whether it existed. This takes O(1), because pages are reclaimed in the background.
     @discardableResult
     package func delete(_ key: Bytes, in database: Int) throws -> Bool {
-        let name: Key = try storedKey(key, in: database)
-        if try head(at: name)?.type == .stream { try noteChange(of: key, in: database, type: .stream) }
-        return try delete(name)
+        let recordKey: Key = try storedKey(key, in: database)
+        if try head(at: recordKey)?.type == .stream { try noteChange(of: key, in: database, type: .stream) }
+        return try delete(recordKey)
     }
 
     /// Removes the key and returns its entry, without reclaiming the entry's pages. The caller must `put` the entry
     /// under another key.
     package func take(_ key: Bytes, in database: Int) throws -> Entry? {
         guard let entry = try get(key, in: database) else { return nil }
-        let name = try storedKey(key, in: database)
+        let recordKey = try storedKey(key, in: database)
         if entry.type == .stream { try noteChange(of: key, in: database, type: .stream) }
-        try moveExpiryTask(of: name, from: entry, to: nil)
-        try records.put(name, nil)
+        try moveExpiryTask(of: recordKey, from: entry, to: nil)
+        try records.put(recordKey, nil)
         return entry
     }
 
@@ -133,103 +134,104 @@ package final class Keyspace {
         let text =
             "string exceeds maximum allowed size of \(records.limits.valueBytes) bytes (limits.max_redis_value_bytes"
             + (records.limits.valueBytes < CommandLimits.maximumValueBytes ? " or max_value_bytes)" : ")")
-            + (level < ClusterLevel.largeRedisValues ? "; values above max_value_bytes need `kv upgrade finish`" : "")
+            + (clusterLevel < ClusterLevel.largeRedisValues
+                ? "; values above max_value_bytes need `kv upgrade finish`" : "")
         // Redis rejects such a length too, but continues the transaction, so this error must not abort it.
-        if length > CommandLimits.redisStringBytes { throw CommandError(text) }
+        if length > CommandLimits.redisMaximumStringBytes { throw CommandError(text) }
         throw CommandAbort.tooLarge(text)
     }
 
-    package func storedKey(_ key: Bytes, in database: Int) throws -> Key { try name(of: key, in: database).key }
+    package func storedKey(_ key: Bytes, in database: Int) throws -> Key { try encodedKey(of: key, in: database).key }
 
     /// Returns the next Redis keys of a database, in the order of their stored keys. It examines at most about `limit`
     /// records.
     /// - Parameter prefix: narrows the scan. Most keys without this prefix are skipped, but the caller must still
     ///   filter.
-    /// - Returns: the keys, and in `reach` the position at which to continue, or `nil` at the end. The position stays
+    /// - Returns: the keys, and in `pageEnd` the position at which to continue, or `nil` at the end. The position stays
     ///   valid across FLUSHDB and SWAPDB.
     package func scan(_ database: Int, prefix: Bytes = [], after: Bytes?, limit: Int) throws -> (
         keys: [Bytes], reach: Bytes?
     ) {
-        let space = try space(of: database)
+        let spacePrefix = try spacePrefix(of: database)
         // Plain ASCII is stored unchanged, even at the start of a truncated key.
-        let plain = prefix.prefix(256).prefix { $0 &- 1 < 0x7F && $0 != UInt8(ascii: "%") }
-        let start = after.flatMap { try? Key(validating: space + $0) }
-        let page = try records.scan(prefix: space + plain, after: start, limit: limit)
-        var (keys, reach) = ([Bytes](), page.reach)
-        let allowance = records.readBytes + records.limits.readBytes / 8
-        for name in page.keys {
-            if let key = try key(at: name, in: space) { keys.append(key) }
+        let plainPrefix = prefix.prefix(256).prefix { $0 &- 1 < 0x7F && $0 != UInt8(ascii: "%") }
+        let start = after.flatMap { try? Key(validating: spacePrefix + $0) }
+        let page = try records.scan(prefix: spacePrefix + plainPrefix, after: start, limit: limit)
+        var (keys, pageEnd) = ([Bytes](), page.reach)
+        let readBytesLimit = records.readBytes + records.limits.readBytes / 8
+        for recordKey in page.keys {
+            if let key = try redisKey(at: recordKey, in: spacePrefix) { keys.append(key) }
             // Recovering a truncated key requires reading its value, so a full page could exceed the limit on reads.
-            if records.readBytes > allowance {
-                reach = name
+            if records.readBytes > readBytesLimit {
+                pageEnd = recordKey
                 break
             }
         }
-        return (keys, reach.map { Array($0.bytes.dropFirst(space.count)) })
+        return (keys, pageEnd.map { Array($0.bytes.dropFirst(spacePrefix.count)) })
     }
 
     /// Returns the Redis key for a stored key, or `nil` if there is none. A record written over HTTP may have a key to
     /// which no Redis key maps.
-    func key(at name: Key, in space: Bytes) throws -> Bytes? {
+    func redisKey(at recordKey: Key, in spacePrefix: Bytes) throws -> Bytes? {
         let key =
-            try KeyLayout.unescaped(name.bytes[space.count...])
-            ?? records.get(name).flatMap { try? Entry.key(in: $0.bytes) }
+            try KeyLayout.unescaped(recordKey.bytes[spacePrefix.count...])
+            ?? records.get(recordKey).flatMap { try? Entry.fullKey(in: $0.bytes) }
         try budget.spend(Work.digesting(key?.count ?? 0))
-        return key.flatMap { KeyLayout.stored($0, in: space).key == name ? $0 : nil }
+        return key.flatMap { KeyLayout.storedKey($0, in: spacePrefix).key == recordKey ? $0 : nil }
     }
 
-    private func name(of key: Bytes, in database: Int) throws -> (key: Key, isTruncated: Bool) {
+    private func encodedKey(of key: Bytes, in database: Int) throws -> (key: Key, isTruncated: Bool) {
         guard key.count <= CommandLimits.keyBytes else {
             throw CommandAbort.tooLarge("the key has \(key.count) bytes; the limit is \(CommandLimits.keyBytes)")
         }
         try budget.spend(Work.value + Work.digesting(key.count))
-        return KeyLayout.stored(key, in: try space(of: database))
+        return KeyLayout.storedKey(key, in: try spacePrefix(of: database))
     }
 
     // MARK: Keyspace events
 
     /// Emits a keyspace event. Call this after the write that the event reports.
     func notify(_ eventClass: EventClasses, _ name: String, _ key: Bytes, in database: Int) {
-        guard reports(eventClass) else { return }
+        guard emitsEvents(eventClass) else { return }
         budget.spendOutsideRequest(Work.value)
         outbox.add(.event(name, key: key, database: database, channels: eventClasses.channels))
     }
 
-    private func reports(_ eventClass: EventClasses) -> Bool {
+    private func emitsEvents(_ eventClass: EventClasses) -> Bool {
         hasSubscribers && eventClasses.contains(eventClass) && !eventClasses.channels.isEmpty
     }
 
     // MARK: Reclaiming
 
     /// Returns the entry at a stored key, if it is the head of a collection and can be decoded.
-    func head(at name: Key) throws -> Entry? {
-        guard let stored = try records.get(name), Envelope.isPresent(in: stored.bytes) else { return nil }
+    func head(at recordKey: Key) throws -> Entry? {
+        guard let stored = try records.get(recordKey), Envelope.isPresent(in: stored.bytes) else { return nil }
         try budget.spend(Work.copying(stored.bytes.count))
         return try? Entry(stored: stored)
     }
 
     @discardableResult
-    func delete(_ name: Key) throws -> Bool {
-        guard try records.get(name) != nil else { return false }
-        if let old = try head(at: name) {
-            try moveExpiryTask(of: name, from: old, to: nil)
-            try reclaim(old, at: name)
+    func delete(_ recordKey: Key) throws -> Bool {
+        guard try records.get(recordKey) != nil else { return false }
+        if let old = try head(at: recordKey) {
+            try moveExpiryTask(of: recordKey, from: old, to: nil)
+            try scheduleReclaim(old, at: recordKey)
         }
-        try records.put(name, nil)
+        try records.put(recordKey, nil)
         return true
     }
 
-    private func reclaim(_ entry: Entry, at name: Key) throws {
+    private func scheduleReclaim(_ entry: Entry, at recordKey: Key) throws {
         guard entry.pageCount > 0 else { return }
-        try schedule(ReclaimTask(.tree, id: entry.tree, owner: name.bytes))
+        try schedule(ReclaimTask(.tree, id: entry.treeID, headKey: recordKey.bytes))
     }
 
     /// Updates the reclaim task that is due when the collection expires. The task is needed because the store deletes
     /// an expired head without running a command.
-    private func moveExpiryTask(of name: Key, from old: Entry?, to new: Entry?) throws {
+    private func moveExpiryTask(of recordKey: Key, from old: Entry?, to new: Entry?) throws {
         let task: (Entry?) -> ReclaimTask? = { entry in
-            guard let entry, entry.pageCount > 0, entry.expiryTaskDue != 0 else { return nil }
-            return ReclaimTask(.tree, id: entry.tree, due: entry.expiryTaskDue, owner: name.bytes)
+            guard let entry, entry.pageCount > 0, entry.expiryTaskDueAt != 0 else { return nil }
+            return ReclaimTask(.tree, id: entry.treeID, dueAt: entry.expiryTaskDueAt, headKey: recordKey.bytes)
         }
         let (before, after) = (task(old), task(new))
         guard before != after else { return }
@@ -238,9 +240,9 @@ package final class Keyspace {
     }
 
     func schedule(_ task: ReclaimTask) throws {
-        try records.put(task.key(in: layout), task.stored)
-        earliestTaskDue = min(earliestTaskDue ?? .max, task.due)
-        if isFullDiskMode, !storesTasksOnFullDisk, task.kind == .tree, task.due == 0 { newTreeTasks.append(task) }
+        try records.put(task.key(in: layout), task.encoded)
+        earliestTaskDueAt = min(earliestTaskDueAt ?? .max, task.dueAt)
+        if isFullDiskMode, !storesTasksOnFullDisk, task.kind == .tree, task.dueAt == 0 { newTreeTasks.append(task) }
     }
 
     /// Returns the tree reclaim tasks that were scheduled as immediately due on a full disk since the last call, and
@@ -255,28 +257,28 @@ package final class Keyspace {
     /// Reads the root into `initialRoot`. Call this before any write.
     /// - Returns: the root's version if the root is a `WriteSetMarker`, and otherwise `nil`.
     package func loadRoot() throws -> Version? {
-        initialRoot = try records.get(layout.root)?.bytes
-        return initialRoot.flatMap(WriteSetMarker.init(stored:)) == nil ? nil : try records.version(of: layout.root)
+        initialRoot = try records.get(layout.rootKey)?.bytes
+        return initialRoot.flatMap(WriteSetMarker.init(encoded:)) == nil ? nil : try records.version(of: layout.rootKey)
     }
 
     /// Empties a database in O(1).
     package func flush(_ database: Int) throws {
         var root = try root()
-        try schedule(ReclaimTask(.space, id: root.spaces[database]))
-        root.spaces[database] = newID()
+        try schedule(ReclaimTask(.space, id: root.spaceIDs[database]))
+        root.spaceIDs[database] = newID()
         try save(root)
     }
 
     package func swap(_ first: Int, _ second: Int) throws {
         var root = try root()
-        root.spaces.swapAt(first, second)
+        root.spaceIDs.swapAt(first, second)
         try save(root)
     }
 
     /// The key of a script's record.
     /// - Parameter digest: 40 lower-case hexadecimal digits.
     package func scriptKey(_ digest: Bytes) throws -> Key {
-        Key(unchecked: layout.scripts(generation: try root().scriptGeneration) + digest)
+        Key(unchecked: layout.scriptsPrefix(generation: try root().scriptGeneration) + digest)
     }
 
     package func flushScripts() throws {
@@ -300,25 +302,25 @@ package final class Keyspace {
 
     func root() throws -> Root {
         if let cachedRoot { return cachedRoot.root }
-        let stored = try records.get(layout.root)
-        guard let root = try? Root(stored: stored?.bytes) else {
-            throw CommandAbort(CommandError("the record \(layout.root) is corrupt; restore it from a backup"))
+        let stored = try records.get(layout.rootKey)
+        guard let root = try? Root(encoded: stored?.bytes) else {
+            throw CommandAbort(CommandError("the record \(layout.rootKey) is corrupt; restore it from a backup"))
         }
-        cachedRoot = (root, Array(repeating: nil, count: root.spaces.count))
+        cachedRoot = (root, Array(repeating: nil, count: root.spaceIDs.count))
         eventClasses = root.eventClasses
         return root
     }
 
     /// The prefix of the stored keys of a database.
-    func space(of database: Int) throws -> Bytes {
+    func spacePrefix(of database: Int) throws -> Bytes {
         if let prefix = cachedRoot?.prefixes[database] { return prefix }
-        let prefix = layout.space(try root().spaces[database])
+        let prefix = layout.spacePrefix(try root().spaceIDs[database])
         cachedRoot?.prefixes[database] = prefix
         return prefix
     }
 
     private func save(_ root: Root) throws {
         invalidateRootCache()
-        try records.put(layout.root, RecordSet.Value(root.stored))
+        try records.put(layout.rootKey, RecordSet.Value(root.encoded))
     }
 }

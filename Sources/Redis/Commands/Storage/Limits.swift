@@ -1,7 +1,7 @@
 /// The limits of one command, transaction or script. A request that exceeds a limit changes nothing. Sizes are in
 /// bytes.
 package struct CommandLimits: Hashable, Sendable {
-    package static let databases = 16
+    package static let databaseCount = 16
     package static let keyBytes = 64 << 10
     /// The maximum lengths of a channel and a pattern. They are low because matching runs on a node's event loop.
     package static let channelBytes = 1 << 10
@@ -9,7 +9,7 @@ package struct CommandLimits: Hashable, Sendable {
     /// The maximum size of a reply, which is below the size limit of a message between nodes.
     package static let replyBytes = 64 << 20
     /// The default of Redis's `proto-max-bulk-len`.
-    static let redisStringBytes = 512 << 20
+    static let redisMaximumStringBytes = 512 << 20
 
     /// The limits on the writes of one transaction of the store.
     static let transactionRecords: Int = 5_000
@@ -29,11 +29,11 @@ package struct CommandLimits: Hashable, Sendable {
     /// record, but it must be large enough for a pop of the longest element.
     package var storedReplyBytes: Int = 9 << 20
     /// The maximum number of keys read. The pages of a collection count only towards `readBytes`.
-    package var readRecords = 25_000
+    package var maximumReadKeys = 25_000
     package var readBytes = 128 << 20
     /// The limits of a `RequestBudget`. The work limit is in the units of `Work`. The memory limit excludes the
     /// arguments and Lua's heap.
-    package var work = 4_000_000_000
+    package var workUnits = 4_000_000_000
     package var memoryBytes = 256 << 20
 
     package init() {}

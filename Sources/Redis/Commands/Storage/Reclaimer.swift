@@ -3,25 +3,25 @@ import KVProtocols
 /// Deletes the records that reclaim tasks refer to, in bounded steps. Its position in the task queue is only an
 /// optimization: a new `Reclaimer` finds the same garbage, except for `UnrecordedGarbage`.
 package struct Reclaimer {
-    private static let stepRecords = 500
-    private static let stepBytes = 2 << 20
-    private static let stepScans = 40
+    private static let recordsPerStep = 500
+    private static let bytesPerStep = 2 << 20
+    private static let tasksPerStep = 40
 
     /// The position in the task queue: all tasks up to this key have been processed or deleted. `nil` before the first
     /// task.
-    private var lastTask: Key?
+    private var lastTaskKey: Key?
     /// The key of the task in progress, and in `reach` the key up to which its records are deleted.
     private var progress: (task: Key, reach: Key)?
 
-    package var unrecorded = UnrecordedGarbage()
+    package var unrecordedGarbage = UnrecordedGarbage()
 
     /// When the next task may be due, in milliseconds since 1970. It is valid after `step` has returned false.
-    package private(set) var nextDue: UInt64?
+    package private(set) var nextDueAt: UInt64?
 
     package init() {}
 
     /// Whether the next step begins with the first task.
-    package var isAtStart: Bool { lastTask == nil }
+    package var isAtStart: Bool { lastTaskKey == nil }
 
     /// Runs one step, and returns whether more work is due. If the step's writes are not committed, discard this
     /// `Reclaimer` too.
@@ -32,63 +32,63 @@ package struct Reclaimer {
             self = Reclaimer()
             return false
         }
-        guard unrecorded.tasks.isEmpty else {
-            try keyspace.isFullDiskMode ? deleteUnrecorded(in: keyspace) : recordTasks(in: keyspace)
+        guard unrecordedGarbage.tasks.isEmpty else {
+            try keyspace.isFullDiskMode ? deleteUnrecorded(in: keyspace) : storeUnrecordedTasks(in: keyspace)
             return true
         }
-        let hasMore = try workOnQueue(in: keyspace)
+        let hasMore = try processQueue(in: keyspace)
         // Deleting a flushed database schedules a task for each of its collections, which a full disk may be unable to
         // store.
-        unrecorded = try UnrecordedGarbage(replacingTasksOf: keyspace)
+        unrecordedGarbage = try UnrecordedGarbage(replacingTasksOf: keyspace)
         return hasMore
     }
 
-    private mutating func recordTasks(in keyspace: Keyspace) throws {
-        for _ in 0..<Self.stepRecords {
-            guard let task = unrecorded.tasks.popLast() else { return }
+    private mutating func storeUnrecordedTasks(in keyspace: Keyspace) throws {
+        for _ in 0..<Self.recordsPerStep {
+            guard let task = unrecordedGarbage.tasks.popLast() else { return }
             try keyspace.schedule(task)
         }
     }
 
     private mutating func deleteUnrecorded(in keyspace: Keyspace) throws {
-        guard let task = unrecorded.tasks.last else { return }
+        guard let task = unrecordedGarbage.tasks.last else { return }
         if case .garbage = try classify(task, in: keyspace) {
             guard try deleteRecords(of: task, at: task.key(in: keyspace.layout), in: keyspace) else { return }
         }
-        unrecorded.tasks.removeLast()
+        unrecordedGarbage.tasks.removeLast()
     }
 
-    private mutating func workOnQueue(in keyspace: Keyspace) throws -> Bool {
+    private mutating func processQueue(in keyspace: Keyspace) throws -> Bool {
         let (records, layout) = (keyspace.records, keyspace.layout)
-        if isAtStart { nextDue = nil }
-        let page = try records.scan(prefix: layout.reclaimQueue, after: lastTask, limit: Self.stepScans)
-        let firstFuture = ReclaimTask(.tree, id: 0, due: records.now + 1).key(in: layout)
-        for key in page.keys where key < firstFuture {
-            guard !isFull(records), try work(on: key, in: keyspace) else { return true }
-            lastTask = key
+        if isAtStart { nextDueAt = nil }
+        let page = try records.scan(prefix: layout.reclaimTasksPrefix, after: lastTaskKey, limit: Self.tasksPerStep)
+        let firstFutureKey = ReclaimTask(.tree, id: 0, dueAt: records.now + 1).key(in: layout)
+        for key in page.keys where key < firstFutureKey {
+            guard !hasReachedStepLimit(records), try processTask(at: key, in: keyspace) else { return true }
+            lastTaskKey = key
         }
-        lastTask = page.reach.flatMap { $0 < firstFuture ? $0 : nil }
-        let next = page.keys.first { $0 >= firstFuture } ?? page.reach
-        if lastTask == nil, let due = next.flatMap({ ReclaimTask.due(of: $0, in: layout) }) {
-            nextDue = min(nextDue ?? .max, due)
+        lastTaskKey = page.reach.flatMap { $0 < firstFutureKey ? $0 : nil }
+        let next = page.keys.first { $0 >= firstFutureKey } ?? page.reach
+        if lastTaskKey == nil, let due = next.flatMap({ ReclaimTask.dueTime(of: $0, in: layout) }) {
+            nextDueAt = min(nextDueAt ?? .max, due)
         }
         // Deleting the records of a flushed database adds tasks for its collections, and those tasks may be due.
-        return lastTask != nil || keyspace.earliestTaskDue.map { $0 <= records.now } == true
+        return lastTaskKey != nil || keyspace.earliestTaskDueAt.map { $0 <= records.now } == true
     }
 
-    private func isFull(_ records: RecordSet) -> Bool {
-        records.touchedRecords >= 2 * Self.stepRecords || records.readBytes >= Self.stepBytes
+    private func hasReachedStepLimit(_ records: RecordSet) -> Bool {
+        records.touchedRecords >= 2 * Self.recordsPerStep || records.readBytes >= Self.bytesPerStep
     }
 
     /// Processes the task at `key`. Returns false if the task needs another step, and true if the next task can start.
-    private mutating func work(on key: Key, in keyspace: Keyspace) throws -> Bool {
+    private mutating func processTask(at key: Key, in keyspace: Keyspace) throws -> Bool {
         let records = keyspace.records
         // Skip a record that does not decode as a task, because it may be user data or have a later format.
-        guard let stored = try records.get(key), let task = try? ReclaimTask(stored: stored.bytes) else { return true }
+        guard let stored = try records.get(key), let task = try? ReclaimTask(encoded: stored.bytes) else { return true }
         switch try classify(task, in: keyspace) {
         case .obsolete: break
-        case .early(let expiry):
-            nextDue = min(nextDue ?? .max, expiry)
+        case .notDue(let expiry):
+            nextDueAt = min(nextDueAt ?? .max, expiry)
             return true
         case .garbage:
             guard try deleteRecords(of: task, at: key, in: keyspace) else { return false }
@@ -101,13 +101,13 @@ package struct Reclaimer {
     private mutating func deleteRecords(of task: ReclaimTask, at key: Key, in keyspace: Keyspace) throws -> Bool {
         let records = keyspace.records
         let after = progress?.task == key ? progress?.reach : nil
-        let page = try records.scan(prefix: task.prefix(in: keyspace.layout), after: after, limit: Self.stepRecords)
-        try records.prefetch(page.keys, upTo: Self.stepBytes)
-        for name in page.keys {
+        let page = try records.scan(prefix: task.prefix(in: keyspace.layout), after: after, limit: Self.recordsPerStep)
+        try records.prefetch(page.keys, upTo: Self.bytesPerStep)
+        for recordKey in page.keys {
             records.beginCommand()
-            try keyspace.delete(name)
-            progress = (key, name)
-            if records.readBytes >= 2 * Self.stepBytes { return false }
+            try keyspace.delete(recordKey)
+            progress = (key, recordKey)
+            if records.readBytes >= 2 * Self.bytesPerStep { return false }
         }
         progress = page.reach.map { (key, $0) }
         return progress == nil
@@ -115,27 +115,29 @@ package struct Reclaimer {
 
     private enum TaskStatus {
         case garbage
+        /// The task must not delete any records, and is removed.
         case obsolete
         /// The collection has not expired yet.
-        case early(until: UInt64)
+        case notDue(until: UInt64)
     }
 
     /// Checks whether a task's records are really garbage. A restore can bring back the head or root that refers to
     /// them, or shift the head's expiry.
     private func classify(_ task: ReclaimTask, in keyspace: Keyspace) throws -> TaskStatus {
         switch task.kind {
-        case .space: return try keyspace.root().spaces.contains(task.id) ? .obsolete : .garbage
+        case .space: return try keyspace.root().spaceIDs.contains(task.id) ? .obsolete : .garbage
         case .scripts: return try keyspace.root().scriptGeneration == task.id ? .obsolete : .garbage
         // A pending write set deletes its parts itself, or writes this task again when it is aborted.
-        case .writeSet: return task.id == keyspace.pendingWriteSet ? .obsolete : .garbage
+        case .writeSet: return task.id == keyspace.pendingWriteSetID ? .obsolete : .garbage
         case .tree:
             // A task that names no head is for a tree that was abandoned before any head referred to it.
-            if task.owner.isEmpty { return .garbage }
-            guard let owner = try? Key(validating: task.owner), owner.hasPrefix(keyspace.layout.prefix) else {
+            if task.headKey.isEmpty { return .garbage }
+            guard let headKey = try? Key(validating: task.headKey), headKey.hasPrefix(keyspace.layout.prefix) else {
                 return .obsolete
             }
-            guard let head = try keyspace.head(at: owner), head.tree == task.id else { return .garbage }
-            return head.expiresAt != 0 && head.expiryTaskDue == task.due ? .early(until: head.expiresAt) : .obsolete
+            guard let head = try keyspace.head(at: headKey), head.treeID == task.id else { return .garbage }
+            return head.expiresAt != 0 && head.expiryTaskDueAt == task.dueAt
+                ? .notDue(until: head.expiresAt) : .obsolete
         }
     }
 }

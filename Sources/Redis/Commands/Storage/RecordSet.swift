@@ -32,7 +32,7 @@ package final class RecordSet {
             self.expiresAt = expiresAt
         }
 
-        package func isLive(at wall: UInt64) -> Bool { expiresAt == 0 || expiresAt > wall }
+        package func isLive(at wallMilliseconds: UInt64) -> Bool { expiresAt == 0 || expiresAt > wallMilliseconds }
     }
 
     /// A record on which the replies and writes depend, as it was read.
@@ -42,9 +42,12 @@ package final class RecordSet {
         package let version: Version?
         let expiresAt: UInt64
 
-        package func isLive(at wall: UInt64) -> Bool { version != nil && (expiresAt == 0 || expiresAt > wall) }
+        package func isLive(at wallMilliseconds: UInt64) -> Bool {
+            version != nil && (expiresAt == 0 || expiresAt > wallMilliseconds)
+        }
     }
 
+    /// The state of one record in this group commit.
     private struct Slot {
         var value: Value?
         /// The version of the live record that was read.
@@ -56,11 +59,11 @@ package final class RecordSet {
     }
 
     private struct Usage {
-        var compared = 0
+        var comparedRecords = 0
         var readBytes = 0
-        var written = 0
+        var writtenRecords = 0
         var writtenBytes = 0
-        var stores = 0
+        var storedValues = 0
     }
 
     /// The group commit's time, in milliseconds since 1970.
@@ -70,19 +73,20 @@ package final class RecordSet {
     /// Returns true for records that the source guarantees to be current, which are therefore not compared.
     package var isComparisonExempt: ((Key) -> Bool)?
     private let source: any RecordSource
-    private var scans: ChargedScans = ChargedScans()
-    private var indices: [Key: Int] = [:]
+    private var scanner: BudgetedScanner = BudgetedScanner()
+    private var slotIndices: [Key: Int] = [:]
     /// The key of each slot, in order of first use, so that seeded runs are reproducible.
     private var keys: [Key] = []
     private var slots: [Slot] = []
-    private var undo: [(index: Int, value: Value?, wasWritten: Bool)] = []
-    /// The position in `undo` at which the current command started.
+    private var undoLog: [(index: Int, value: Value?, wasWritten: Bool)] = []
+    /// The position in `undoLog` at which the current command started.
     private var commandSavepoint = 0
-    private var replacedBytes = 0
+    /// The memory that the undo log has gained since the request started or the log was last compacted.
+    private var undoLogGrowthBytes = 0
     private var usage = Usage()
-    private var baseline = Usage()
+    private var usageAtRequestStart = Usage()
     /// The indices of the slots that were written without being read, and so have no version.
-    private var unread: Set<Int> = []
+    private var unreadSlots: Set<Int> = []
 
     package init(source: any RecordSource, now: UInt64, limits: CommandLimits) {
         self.source = source
@@ -95,77 +99,77 @@ package final class RecordSet {
 
     /// Reads a record, and adds it to the transaction's comparisons.
     package func get(_ key: Key) throws -> Value? {
-        let index = try load(key)
-        try compare(index)
+        let index = try loadSlot(key)
+        try addComparison(index)
         return slots[index].value
     }
 
     /// Reads a record that another record validates, such as a page whose stamp is in its parent. If `isExpected`
     /// accepts the value, the record is not compared. Otherwise it is compared, and the result is `nil`.
     package func get(_ key: Key, isExpected: (Bytes) -> Bool) throws -> Bytes? {
-        let index = try load(key)
+        let index = try loadSlot(key)
         if let bytes = slots[index].value?.bytes, isExpected(bytes) { return bytes }
-        try compare(index)
+        try addComparison(index)
         return nil
     }
 
     /// Reads a record that no reply depends on, without comparing it.
-    func peek(_ key: Key) throws -> Value? { slots[try load(key)].value }
+    func peek(_ key: Key) throws -> Value? { slots[try loadSlot(key)].value }
 
     /// The version of the record before this group commit; `nil` if it was absent.
     package func version(of key: Key) throws -> Version? {
-        let index = try load(key)
-        try compare(index)
+        let index = try loadSlot(key)
+        try addComparison(index)
         return slots[index].version
     }
 
     /// Loads records from the source in batches, which is faster than one request per record.
     /// - Parameter bytes: loading stops after this many bytes.
-    package func prefetch(_ wanted: [Key], upTo bytes: Int = .max) throws {
-        try budget.spend(wanted.count * Work.lookup)
-        var missing = wanted.filter { indices[$0] == nil }[...]
+    package func prefetch(_ requestedKeys: [Key], upTo bytes: Int = .max) throws {
+        try budget.spend(requestedKeys.count * Work.lookup)
+        var missing = requestedKeys.filter { slotIndices[$0] == nil }[...]
         let before = usage.readBytes
         while !missing.isEmpty, usage.readBytes - before < bytes {
             let found = try read(Array(missing.prefix(256)))
-            for (key, record) in zip(missing, found) where indices[key] == nil { try add(key, record) }
+            for (key, record) in zip(missing, found) where slotIndices[key] == nil { try addSlot(key, record) }
             missing = missing.dropFirst(max(found.count, 1))
         }
     }
 
     /// Whether this group commit has written or deleted the record.
-    package func isWritten(_ key: Key) -> Bool { indices[key].map { slots[$0].isWritten } ?? false }
+    package func isWritten(_ key: Key) -> Bool { slotIndices[key].map { slots[$0].isWritten } ?? false }
 
     /// The value that this group commit has written for the key; `nil` if there is none or the record was deleted.
     package func writtenValue(of key: Key) -> Value? {
-        indices[key].flatMap { slots[$0].isWritten ? slots[$0].value : nil }
+        slotIndices[key].flatMap { slots[$0].isWritten ? slots[$0].value : nil }
     }
 
     /// Adds a record to the comparisons if it has expired but is still stored, so that the store reports the expiry
     /// before the record is overwritten. Use this only for a key that is about to be written, so that the limit on
     /// writes also bounds these comparisons.
     func compareIfExpired(_ key: Key) throws {
-        let index: Int = try load(key)
+        let index: Int = try loadSlot(key)
         guard slots[index].hasExpired, !slots[index].isCompared, !slots[index].isWritten,
             isComparisonExempt?(key) != true
         else {
             return
         }
         slots[index].isCompared = true
-        usage.compared += 1
-        baseline.compared += 1
+        usage.comparedRecords += 1
+        usageAtRequestStart.comparedRecords += 1
     }
 
     /// Like `RecordSource.scan`, with this group commit's writes applied. Those writes may make the page exceed
     /// `limit`.
     package func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
-        let page = try scans.page(prefix: prefix, after: after, limit: limit, from: source, budget: budget)
-        guard usage.written > 0 else { return page }
+        let page = try scanner.page(prefix: prefix, after: after, limit: limit, from: source, budget: budget)
+        guard usage.writtenRecords > 0 else { return page }
         try budget.spend(keys.count * Work.step)
-        var found = page.keys.filter { key in indices[key].map { !slots[$0].isWritten } ?? true }
+        var found = page.keys.filter { key in slotIndices[key].map { !slots[$0].isWritten } ?? true }
         for (key, slot) in zip(keys, slots) where slot.isWritten && slot.value != nil && key.hasPrefix(prefix) {
             if after.map({ $0 < key }) ?? true, page.reach.map({ key <= $0 }) ?? true { found.append(key) }
         }
-        return (try budget.releasing { try budget.sorted(found, length: \.bytes.count, by: <) }, page.reach)
+        return (try budget.withTemporaryMemory { try budget.sorted(found, length: \.bytes.count, by: <) }, page.reach)
     }
 
     private func read(_ keys: [Key]) throws -> [Record?] {
@@ -173,48 +177,49 @@ package final class RecordSet {
         return try source.read(keys)
     }
 
-    private func load(_ key: Key) throws -> Int {
+    /// Returns the index of the key's slot, and reads the record from the source if necessary.
+    private func loadSlot(_ key: Key) throws -> Int {
         try budget.spend(Work.lookup)
-        guard let index = indices[key] else { return try add(key, try read([key]).first ?? nil) }
-        if !slots[index].isWritten, !unread.isEmpty, unread.contains(index) {
-            slots[index] = try slot(for: try read([key]).first ?? nil)
-            unread.remove(index)
+        guard let index = slotIndices[key] else { return try addSlot(key, try read([key]).first ?? nil) }
+        if !slots[index].isWritten, !unreadSlots.isEmpty, unreadSlots.contains(index) {
+            slots[index] = try makeSlot(for: try read([key]).first ?? nil)
+            unreadSlots.remove(index)
         }
         return index
     }
 
-    private func slot(for record: Record?) throws -> Slot {
+    private func makeSlot(for record: Record?) throws -> Slot {
         guard let record, let bytes = record.value, record.expiresAt == 0 || record.expiresAt > now else {
             return Slot(hasExpired: record?.value != nil)
         }
         usage.readBytes += bytes.count
-        guard usage.readBytes - baseline.readBytes <= limits.readBytes else {
+        guard usage.readBytes - usageAtRequestStart.readBytes <= limits.readBytes else {
             throw CommandAbort.overLimit("reads more than \(limits.readBytes) bytes")
         }
         try budget.spend(Work.copying(bytes.count))
-        try budget.keep(bytes.count)
+        try budget.holdForRequest(bytes.count)
         return Slot(
             value: Value(bytes, expiresAt: record.expiresAt), version: record.version, expiresAt: record.expiresAt)
     }
 
     @discardableResult
-    private func add(_ key: Key, _ record: Record?) throws -> Int {
-        try budget.keep(Footprint.record)
-        slots.append(try slot(for: record))
+    private func addSlot(_ key: Key, _ record: Record?) throws -> Int {
+        try budget.holdForRequest(Footprint.record)
+        slots.append(try makeSlot(for: record))
         keys.append(key)
-        indices[key] = slots.count - 1
+        slotIndices[key] = slots.count - 1
         return slots.count - 1
     }
 
-    private func compare(_ index: Int) throws {
+    private func addComparison(_ index: Int) throws {
         guard !slots[index].isCompared, !slots[index].isWritten, isComparisonExempt?(keys[index]) != true else {
             return
         }
-        guard usage.compared - baseline.compared < limits.readRecords else {
-            throw CommandAbort.overLimit("reads more than \(limits.readRecords) keys")
+        guard usage.comparedRecords - usageAtRequestStart.comparedRecords < limits.maximumReadKeys else {
+            throw CommandAbort.overLimit("reads more than \(limits.maximumReadKeys) keys")
         }
         slots[index].isCompared = true
-        usage.compared += 1
+        usage.comparedRecords += 1
     }
 
     // MARK: Writing
@@ -229,26 +234,26 @@ package final class RecordSet {
         }
         try budget.spend(Work.edit + Work.copying(value?.bytes.count ?? 0))
         let index: Int
-        if let known = indices[key] {
-            index = known
+        if let existing = slotIndices[key] {
+            index = existing
         } else {
-            index = try add(key, nil)
-            unread.insert(index)
+            index = try addSlot(key, nil)
+            unreadSlots.insert(index)
         }
         try evictLongValue(at: index)
         let bytesBefore = usage.writtenBytes
-        if value != nil { usage.stores += 1 }
-        undo.append((index, slots[index].value, slots[index].isWritten))
+        if value != nil { usage.storedValues += 1 }
+        undoLog.append((index, slots[index].value, slots[index].isWritten))
         set(index, value, isWritten: true)
-        guard usage.written - baseline.written <= limits.writtenRecords else {
+        guard usage.writtenRecords - usageAtRequestStart.writtenRecords <= limits.writtenRecords else {
             throw CommandAbort.overWriteLimit("\(limits.writtenRecords) records")
         }
-        guard usage.writtenBytes - baseline.writtenBytes <= limits.writtenBytes else {
+        guard usage.writtenBytes - usageAtRequestStart.writtenBytes <= limits.writtenBytes else {
             throw CommandAbort.overWriteLimit("\(limits.writtenBytes) bytes")
         }
-        try budget.keep(usage.writtenBytes - bytesBefore)
-        replacedBytes += Footprint.array + (undo[undo.count - 1].value?.bytes.count ?? 0)
-        if replacedBytes > min(limits.readBytes, limits.writtenBytes, CommandLimits.transactionBytes) {
+        try budget.holdForRequest(usage.writtenBytes - bytesBefore)
+        undoLogGrowthBytes += Footprint.array + (undoLog[undoLog.count - 1].value?.bytes.count ?? 0)
+        if undoLogGrowthBytes > min(limits.readBytes, limits.writtenBytes, CommandLimits.transactionBytes) {
             try compactUndo()
         }
     }
@@ -259,17 +264,17 @@ package final class RecordSet {
         let slot: Slot = slots[index]
         guard !slot.isWritten, !slot.isCompared, let length = slot.value?.bytes.count, length > 16 << 10 else { return }
         slots[index] = Slot()
-        unread.insert(index)
-        try budget.keep(-length)
+        unreadSlots.insert(index)
+        try budget.holdForRequest(-length)
     }
 
     private func set(_ index: Int, _ value: Value?, isWritten: Bool) {
         if slots[index].isWritten {
-            usage.written -= 1
+            usage.writtenRecords -= 1
             usage.writtenBytes -= slots[index].value?.bytes.count ?? 0
         }
         if isWritten {
-            usage.written += 1
+            usage.writtenRecords += 1
             usage.writtenBytes += value?.bytes.count ?? 0
         }
         slots[index].value = value
@@ -280,14 +285,14 @@ package final class RecordSet {
 
     /// Starts a command, transaction or script: the limits apply from here, and earlier writes become final.
     package func beginNextRequest() {
-        undo.removeAll(keepingCapacity: true)
-        (baseline, replacedBytes, commandSavepoint) = (usage, 0, 0)
+        undoLog.removeAll(keepingCapacity: true)
+        (usageAtRequestStart, undoLogGrowthBytes, commandSavepoint) = (usage, 0, 0)
         budget.beginRequest()
     }
 
     /// Starts a single command. Its savepoint replaces that of the previous command.
     package func beginCommand() {
-        commandSavepoint = undo.count
+        commandSavepoint = undoLog.count
         budget.beginCommand()
     }
 
@@ -298,21 +303,21 @@ package final class RecordSet {
     package func rollBackRequest() { rollBack(to: 0) }
 
     /// Whether anything was written since `beginNextRequest`.
-    package var hasRequestWritten: Bool { !undo.isEmpty }
+    package var hasRequestWritten: Bool { !undoLog.isEmpty }
 
     /// Whether the writes since `beginNextRequest` include anything but deletes and the values that `isExempt` accepts.
     package func hasRequestStoredValues(except isExempt: (Key, Bytes) -> Bool) -> Bool {
-        undo.contains { write in slots[write.index].value.map { !isExempt(keys[write.index], $0.bytes) } ?? false }
+        undoLog.contains { write in slots[write.index].value.map { !isExempt(keys[write.index], $0.bytes) } ?? false }
     }
 
     /// The number of values stored since `beginNextRequest`, including values that were rolled back.
-    var requestStoreCount: Int { usage.stores - baseline.stores }
+    var requestStoreCount: Int { usage.storedValues - usageAtRequestStart.storedValues }
 
     /// How many more records may be written before the next `beginNextRequest`.
-    var remainingWrites: Int { limits.writtenRecords - (usage.written - baseline.written) }
+    var remainingWrites: Int { limits.writtenRecords - (usage.writtenRecords - usageAtRequestStart.writtenRecords) }
 
     private func rollBack(to position: Int) {
-        while undo.count > position, let last = undo.popLast() {
+        while undoLog.count > position, let last = undoLog.popLast() {
             set(last.index, last.value, isWritten: last.wasWritten)
         }
         commandSavepoint = min(commandSavepoint, position)
@@ -321,19 +326,19 @@ package final class RecordSet {
     /// Keeps only the oldest undo entry of each record, separately before and after the command's savepoint. A loop
     /// that rewrites one record would otherwise keep every intermediate value.
     private func compactUndo() throws {
-        try budget.spend(undo.count * Work.step)
+        try budget.spend(undoLog.count * Work.step)
         var seen: Set<Int> = []
-        let earlier = undo[..<commandSavepoint].filter { seen.insert($0.index).inserted }
+        let earlier = undoLog[..<commandSavepoint].filter { seen.insert($0.index).inserted }
         seen = []
-        undo = earlier + undo[commandSavepoint...].filter { seen.insert($0.index).inserted }
-        (commandSavepoint, replacedBytes) = (earlier.count, 0)
+        undoLog = earlier + undoLog[commandSavepoint...].filter { seen.insert($0.index).inserted }
+        (commandSavepoint, undoLogGrowthBytes) = (earlier.count, 0)
     }
 
     // MARK: Results
 
     /// An upper bound on the number of records that the transaction compares or writes.
-    package var touchedRecords: Int { usage.compared + usage.written }
-    package var writtenRecords: Int { usage.written }
+    package var touchedRecords: Int { usage.comparedRecords + usage.writtenRecords }
+    package var writtenRecords: Int { usage.writtenRecords }
     package var writtenBytes: Int { usage.writtenBytes }
     package var readBytes: Int { usage.readBytes }
 

@@ -10,24 +10,28 @@ package final class RequestBudget {
 
     private let source: any RecordSource
     private let workLimit: Int
-    private let standardMemoryLimit: Int
+    private let defaultMemoryLimit: Int
     private var memoryLimit: Int
     /// The work of the whole group commit.
-    package private(set) var work = 0
+    package private(set) var totalWork = 0
     private var workBeforeRequest = 0
-    private var nextCheck = 0
-    private var keptBytes = 0
-    private var heldBytes = 0
+    private var workAtNextCheck = 0
+    /// The memory that is charged until the request ends.
+    private var requestBytes = 0
+    /// The memory that is charged until the next command starts.
+    private var commandBytes = 0
 
     init(source: any RecordSource, limits: CommandLimits) {
         self.source = source
-        workLimit = limits.work
+        workLimit = limits.workUnits
         memoryLimit = limits.memoryBytes
-        standardMemoryLimit = limits.memoryBytes
+        defaultMemoryLimit = limits.memoryBytes
     }
 
-    func beginRequest() { (workBeforeRequest, keptBytes, heldBytes, memoryLimit) = (work, 0, 0, standardMemoryLimit) }
-    func beginCommand() { heldBytes = 0 }
+    func beginRequest() {
+        (workBeforeRequest, requestBytes, commandBytes, memoryLimit) = (totalWork, 0, 0, defaultMemoryLimit)
+    }
+    func beginCommand() { commandBytes = 0 }
 
     // MARK: Work
 
@@ -37,21 +41,21 @@ package final class RequestBudget {
     ///   commit.
     @inline(__always)
     package func spend(_ units: Int) throws {
-        work += units
-        if work > nextCheck { try check() }
+        totalWork += units
+        if totalWork > workAtNextCheck { try checkWork() }
     }
 
     /// Charges work that the client did not request. It counts towards the group commit's total, but cannot make the
     /// request fail.
     func spendOutsideRequest(_ units: Int) {
-        work += units
+        totalWork += units
         workBeforeRequest += units
     }
 
-    private func check() throws {
-        guard work - workBeforeRequest <= workLimit else { throw CommandAbort.tooMuchWork }
-        try source.willWork(total: work)
-        nextCheck = work + min(Self.reportInterval, workLimit - (work - workBeforeRequest))
+    private func checkWork() throws {
+        guard totalWork - workBeforeRequest <= workLimit else { throw CommandAbort.tooMuchWork }
+        try source.willWork(total: totalWork)
+        workAtNextCheck = totalWork + min(Self.reportInterval, workLimit - (totalWork - workBeforeRequest))
     }
 
     // MARK: Memory
@@ -60,25 +64,25 @@ package final class RequestBudget {
     package func limitMemory(to bytes: Int) { memoryLimit = bytes }
 
     /// Charges memory until the next command starts.
-    func hold(_ bytes: Int) throws {
-        heldBytes += bytes
-        guard keptBytes + heldBytes <= memoryLimit else { throw CommandAbort.tooMuchMemory(limit: memoryLimit) }
+    func holdForCommand(_ bytes: Int) throws {
+        commandBytes += bytes
+        guard requestBytes + commandBytes <= memoryLimit else { throw CommandAbort.tooMuchMemory(limit: memoryLimit) }
     }
 
     /// Charges memory for an element that the command collects, including the element's slots in two arrays or a hash
     /// table. The charge lasts until the next command starts.
-    func hold(element: Bytes) throws { try hold(Footprint.slots + Footprint.of(element)) }
+    func holdForCommand(element: Bytes) throws { try holdForCommand(Footprint.slots + Footprint.of(element)) }
 
     /// Charges memory until the request ends. A negative number releases that many bytes.
-    func keep(_ bytes: Int) throws {
-        keptBytes += bytes
-        try hold(0)
+    func holdForRequest(_ bytes: Int) throws {
+        requestBytes += bytes
+        try holdForCommand(0)
     }
 
-    /// Runs `body`, and then releases the memory that it charged with `hold`.
-    func releasing<Result>(_ body: () throws -> Result) rethrows -> Result {
-        let before = heldBytes
-        defer { heldBytes = before }
+    /// Runs `body`, and then releases the memory that it charged with `holdForCommand`.
+    func withTemporaryMemory<Result>(_ body: () throws -> Result) rethrows -> Result {
+        let before = commandBytes
+        defer { commandBytes = before }
         return try body()
     }
 
@@ -91,7 +95,7 @@ package final class RequestBudget {
     ) throws -> [Element] {
         let rounds = Int.bitWidth - elements.count.leadingZeroBitCount
         try spend(rounds * elements.reduce(0) { $0 + Work.step + length($1) / 2 })
-        try hold(elements.count * MemoryLayout<Element>.stride * 3 / 2)
+        try holdForCommand(elements.count * MemoryLayout<Element>.stride * 3 / 2)
         return elements.sorted(by: precedes)
     }
 }
@@ -118,6 +122,7 @@ enum Work {
     static func examining(_ bytes: Int) -> Int { 2 * bytes }
     /// Matching a pattern. Each step compares one element of the pattern, which takes several branches.
     static func matching(_ steps: Int) -> Int { 10 * steps }
+    /// Computing a cryptographic hash.
     static func digesting(_ bytes: Int) -> Int { 8 * bytes }
 }
 

@@ -5,32 +5,32 @@ package struct RestoreMarker: Hashable, Sendable {
     private static let header: Bytes = Envelope.header(.root) + [0]
 
     /// The restore's ID. A run of the restore command can resume an earlier run that has the same restore ID.
-    package let job: UInt64
+    package let restoreID: UInt64
     /// A random ID for each run of the restore command.
-    package let run: UInt64
+    package let runID: UInt64
 
-    package init(job: UInt64, run: UInt64) {
-        self.job = job
-        self.run = run
+    package init(restoreID: UInt64, runID: UInt64) {
+        self.restoreID = restoreID
+        self.runID = runID
     }
 
-    package init?(stored: Bytes) {
-        guard stored.starts(with: Self.header) else { return nil }
-        var reader = ByteReader(stored, offset: Self.header.count)
-        guard let job = try? reader.varint(), let run = try? reader.varint() else { return nil }
-        self.init(job: job, run: run)
+    package init?(encoded: Bytes) {
+        guard encoded.starts(with: Self.header) else { return nil }
+        var reader = ByteReader(encoded, offset: Self.header.count)
+        guard let restoreID = try? reader.varint(), let runID = try? reader.varint() else { return nil }
+        self.init(restoreID: restoreID, runID: runID)
     }
 
-    package var stored: Bytes {
+    package var encoded: Bytes {
         var bytes: Bytes = Self.header
-        bytes.appendVarint(job)
-        bytes.appendVarint(run)
+        bytes.appendVarint(restoreID)
+        bytes.appendVarint(runID)
         return bytes
     }
 }
 
 extension Keyspace {
     package func isBeingRestored() throws -> Bool {
-        try records.get(layout.root).flatMap { RestoreMarker(stored: $0.bytes) } != nil
+        try records.get(layout.rootKey).flatMap { RestoreMarker(encoded: $0.bytes) } != nil
     }
 }

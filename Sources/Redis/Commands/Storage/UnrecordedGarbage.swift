@@ -21,7 +21,7 @@ package struct UnrecordedGarbage {
             let key = task.key(in: layout)
             guard records.isWritten(key), try records.get(key) != nil else { continue }
             try records.put(key, nil)
-            if try !Self.deleteRecords(under: task.prefix(in: layout), in: records, scans: &remainingScans) {
+            if try !Self.deleteRecords(under: task.prefix(in: layout), in: records, remainingScans: &remainingScans) {
                 tasks.append(task)
             }
         }
@@ -30,17 +30,19 @@ package struct UnrecordedGarbage {
     package mutating func add(_ other: UnrecordedGarbage) { tasks += other.tasks }
 
     /// Deletes records under the prefix, within the limits on scans and writes. Returns true if no records remain.
-    private static func deleteRecords(under prefix: Bytes, in records: RecordSet, scans: inout Int) throws -> Bool {
+    private static func deleteRecords(under prefix: Bytes, in records: RecordSet, remainingScans: inout Int) throws
+        -> Bool
+    {
         var after: Key?
-        while scans > 0, records.remainingWrites > 0 {
-            scans -= 1
+        while remainingScans > 0, records.remainingWrites > 0 {
+            remainingScans -= 1
             let page = try records.scan(prefix: prefix, after: after, limit: pageSize)
             for key in page.keys {
                 guard records.remainingWrites > 0 else { return false }
                 try records.put(key, nil)
             }
-            guard let reach = page.reach else { return true }
-            after = reach
+            guard let pageEnd = page.reach else { return true }
+            after = pageEnd
         }
         return false
     }

@@ -14,7 +14,7 @@ package struct WriteSet {
 
     private struct Step {
         var writes: [Write] = []
-        var parts: Int = 0
+        var partCount: Int = 0
     }
 
     /// The space reserved for a part's header within a node's value limit.
@@ -22,7 +22,7 @@ package struct WriteSet {
 
     package let id: UInt64
     private let layout: KeyLayout
-    private var first: Int = 0
+    private var firstStep: Int = 0
     private var steps: [Step] = []
 
     /// Divides the writes into steps. Deletes come first, because a full disk accepts them and they free space for the
@@ -49,23 +49,25 @@ package struct WriteSet {
     package init(_ marker: WriteSetMarker, in layout: KeyLayout, from source: any RecordSource) throws {
         id = marker.id
         self.layout = layout
-        first = marker.steps.lowerBound
+        firstStep = marker.steps.lowerBound
         for number in marker.remainingSteps {
             steps += repeatElement(Step(), count: number - stepNumbers.upperBound)
             steps.append(try read(step: number, from: source))
         }
     }
 
-    package var stepNumbers: Range<Int> { first..<first + steps.count }
+    package var stepNumbers: Range<Int> { firstStep..<firstStep + steps.count }
 
-    package func covers(_ marker: WriteSetMarker) -> Bool {
-        id == marker.id && marker.remainingSteps.allSatisfy { stepNumbers.contains($0) && steps[$0 - first].parts > 0 }
+    /// Whether this is the marker's write set, and every step that remains to be applied has been read or staged.
+    package func hasRemainingSteps(_ marker: WriteSetMarker) -> Bool {
+        id == marker.id
+            && marker.remainingSteps.allSatisfy { stepNumbers.contains($0) && steps[$0 - firstStep].partCount > 0 }
     }
 
-    package func writes(of step: Int) -> [Write] { steps[step - first].writes }
+    package func writes(of step: Int) -> [Write] { steps[step - firstStep].writes }
 
     /// The keys of the parts of a step that was read or staged.
-    package func partKeys(of step: Int) -> [Key] { (0..<steps[step - first].parts).map { key(step, $0) } }
+    package func partKeys(of step: Int) -> [Key] { (0..<steps[step - firstStep].partCount).map { partKey(step, $0) } }
 
     /// Encodes a step, and returns the records of its parts.
     /// - Parameter partBytes: the maximum length of a record; at least 4 KiB.
@@ -80,38 +82,38 @@ package struct WriteSet {
         }
         let size: Int = partBytes - Self.headerBytes
         let count: Int = (bytes.count + size - 1) / size
-        steps[step - first].parts = count
+        steps[step - firstStep].partCount = count
         return (0..<count).map { index in
             var part: Bytes = Envelope.header(.writeSet)
             part.appendCount(count)
             part += bytes[(index * size)...].prefix(size)
-            return (key(step, index), RecordSet.Value(part))
+            return (partKey(step, index), RecordSet.Value(part))
         }
     }
 
     /// The reclaim task that deletes the parts of an uncommitted write set.
     package static func reclaimTask(id: UInt64, in layout: KeyLayout) -> Write {
         let task: ReclaimTask = ReclaimTask(.writeSet, id: id)
-        return (task.key(in: layout), task.stored)
+        return (task.key(in: layout), task.encoded)
     }
 
-    private func key(_ step: Int, _ part: Int) -> Key {
-        Key(unchecked: layout.writeSet(id) + "\(String(step, radix: 16))/\(String(part, radix: 16))".utf8)
+    private func partKey(_ step: Int, _ part: Int) -> Key {
+        Key(unchecked: layout.writeSetPrefix(id) + "\(String(step, radix: 16))/\(String(part, radix: 16))".utf8)
     }
 
     private func read(step number: Int, from source: any RecordSource) throws -> Step {
         var (step, bytes, count): (Step, Bytes, Int) = (Step(), [], 1)
-        while step.parts < count {
-            let name: Key = key(number, step.parts)
-            let record: Record? = try source.read([name]).first ?? nil
-            step.parts += 1
+        while step.partCount < count {
+            let recordKey: Key = partKey(number, step.partCount)
+            let record: Record? = try source.read([recordKey]).first ?? nil
+            step.partCount += 1
             do {
                 var reader: ByteReader = try Envelope.open(record?.value ?? [], as: .writeSet)
                 count = try reader.count()
                 bytes += try reader.take(reader.remaining)
-                if step.parts >= count { step.writes = try decode(bytes) }
+                if step.partCount >= count { step.writes = try decode(bytes) }
             } catch {
-                throw CorruptPart(key: name, version: record?.value == nil ? nil : record?.version)
+                throw CorruptPart(key: recordKey, version: record?.value == nil ? nil : record?.version)
             }
         }
         return step

@@ -19,9 +19,9 @@ package struct WriteSetMarker: Hashable, Sendable {
         self.root = root
     }
 
-    package init?(stored: Bytes) {
-        guard stored.starts(with: Self.header) else { return nil }
-        var reader: ByteReader = ByteReader(stored, offset: Self.header.count)
+    package init?(encoded: Bytes) {
+        guard encoded.starts(with: Self.header) else { return nil }
+        var reader: ByteReader = ByteReader(encoded, offset: Self.header.count)
         guard let id = try? reader.varint(), let first = try? reader.count(), let count = try? reader.count(),
             let exceptionCount = try? reader.count()
         else { return nil }
@@ -32,10 +32,10 @@ package struct WriteSetMarker: Hashable, Sendable {
             else { return nil }
             exceptions[step] = bits
         }
-        root = reader.remaining > 0 ? Bytes(stored[reader.offset...]) : nil
+        root = reader.remaining > 0 ? Bytes(encoded[reader.offset...]) : nil
     }
 
-    package var stored: Bytes {
+    package var encoded: Bytes {
         var bytes: Bytes = Self.header
         bytes.appendVarint(id)
         for count in [steps.lowerBound, steps.count, exceptions.count] { bytes.appendCount(count) }
@@ -47,7 +47,7 @@ package struct WriteSetMarker: Hashable, Sendable {
     }
 
     /// The root that commands see while the marker is stored.
-    package var visibleRoot: Bytes { root ?? Root().stored }
+    package var visibleRoot: Bytes { root ?? Root().encoded }
 
     package var remainingSteps: some Collection<Int> { steps.lazy.filter { exceptions[$0]?.isEmpty != true } }
 
@@ -67,7 +67,7 @@ package struct WriteSetMarker: Hashable, Sendable {
     }
 
     /// Marks a step as applied. No two steps have a key in common, so they can be applied in any order.
-    package mutating func noteApplied(_ step: Int) {
+    package mutating func markApplied(_ step: Int) {
         exceptions[step] = []
         while let first = steps.first, exceptions[first]?.isEmpty == true {
             (steps, exceptions[first]) = (steps.dropFirst(), nil)

@@ -25,15 +25,17 @@ struct BigNatural {
     }
 
     mutating func multiply(byPowerOfTen power: Int) {
-        for rest in stride(from: power, to: 0, by: -Self.wordDigits) { multiply(by: Self.powerOfTen(upTo: rest)) }
+        for remaining in stride(from: power, to: 0, by: -Self.wordDigits) {
+            multiply(by: Self.powerOfTen(upTo: remaining))
+        }
     }
 
     /// Divides by 10^`power`, and sets the lowest bit if there is a remainder, so that later rounding does not mistake
     /// the quotient for a tie.
     mutating func divideMarkingRemainder(byPowerOfTen power: Int) {
         var remainders: UInt64 = 0
-        for rest in stride(from: power, to: 0, by: -Self.wordDigits) {
-            remainders |= divide(by: Self.powerOfTen(upTo: rest))
+        for remaining in stride(from: power, to: 0, by: -Self.wordDigits) {
+            remainders |= divide(by: Self.powerOfTen(upTo: remaining))
         }
         if remainders != 0, lowWord & 1 == 0 { multiply(by: 1, adding: 1) }
     }
@@ -67,9 +69,9 @@ struct BigNatural {
 
     /// The decimal digits in ASCII, padded with leading zeros to `length`.
     func decimalDigits(atLeast length: Int) -> Bytes {
-        var (rest, digits) = (self, Bytes())
-        while !rest.isZero || digits.count < length {
-            var group = rest.divide(by: Self.powerOfTen(upTo: Self.wordDigits))
+        var (remaining, digits) = (self, Bytes())
+        while !remaining.isZero || digits.count < length {
+            var group = remaining.divide(by: Self.powerOfTen(upTo: Self.wordDigits))
             for _ in 0..<Self.wordDigits {
                 digits.append(UInt8(ascii: "0") + UInt8(group % 10))
                 group /= 10

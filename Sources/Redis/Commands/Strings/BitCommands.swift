@@ -5,11 +5,11 @@ enum BitCommands {
         Command("getbit", 3, keys: .one, getBit),
         Command("bitcount", -2, keys: .one, countBits),
         Command("bitpos", -3, keys: .one, findBit),
-        Command("bitop", -4, [.write, .long], keys: .range(first: 2, last: -1), combine),
+        Command("bitop", -4, [.write, .longRunning], keys: .range(first: 2, last: -1), combine),
     ]
 
     private static func setBit(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        let (index, mask) = try location(arguments[2])
+        let (index, mask) = try parseBitLocation(arguments[2])
         guard let bit = arguments[3].asInteger, bit == 0 || bit == 1 else {
             throw CommandError("bit is not an integer or out of range")
         }
@@ -25,7 +25,7 @@ enum BitCommands {
     }
 
     private static func getBit(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        let (index, mask) = try location(arguments[2])
+        let (index, mask) = try parseBitLocation(arguments[2])
         let value = try context.get(arguments[1], as: .string)?.payload ?? []
         return .integer(index < value.count && value[index] & mask != 0 ? 1 : 0)
     }
@@ -37,10 +37,10 @@ enum BitCommands {
             guard (4...5).contains(arguments.count) else { throw CommandError.syntax }
             let (start, end) = (try arguments[2].integer(), try arguments[3].integer())
             if start < 0, start > end { return .integer(0) }
-            bits = range(from: start, through: end, unit: try unit(arguments.dropFirst(4).first), in: value)
+            bits = bitRange(from: start, through: end, unit: try parseUnit(arguments.dropFirst(4).first), in: value)
         }
-        try context.budget.spend(Work.examining(bytes(of: bits).count))
-        return .count(bytes(of: bits).reduce(0) { $0 + (value[$1] & mask(of: bits, at: $1)).nonzeroBitCount })
+        try context.budget.spend(Work.examining(byteRange(of: bits).count))
+        return .count(byteRange(of: bits).reduce(0) { $0 + (value[$1] & mask(of: bits, at: $1)).nonzeroBitCount })
     }
 
     private static func findBit(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
@@ -49,10 +49,10 @@ enum BitCommands {
         guard let value = try context.get(arguments[1], as: .string)?.payload else { return .integer(-bit) }
         guard arguments.count <= 6 else { throw CommandError.syntax }
         let start = try arguments.dropFirst(3).first?.integer() ?? 0
-        let unit = try unit(arguments.dropFirst(5).first)
+        let unit = try parseUnit(arguments.dropFirst(5).first)
         let end = try arguments.dropFirst(4).first?.integer()
-        let bits = range(from: start, through: end ?? -1, unit: unit, in: value)
-        for index in bytes(of: bits) {
+        let bits = bitRange(from: start, through: end ?? -1, unit: unit, in: value)
+        for index in byteRange(of: bits) {
             // The bit is often near the start, so the whole range is not charged in advance.
             if index.isMultiple(of: 1_024) { try context.budget.spend(Work.examining(1_024)) }
             let found = (bit == 1 ? value[index] : ~value[index]) & mask(of: bits, at: index)
@@ -98,20 +98,20 @@ enum BitCommands {
 
     /// Parses an offset, and returns it in bits.
     /// - Parameter unit: the size of the argument's unit in bits.
-    static func offset(_ argument: Bytes, unit: Int = 1) throws -> Int {
+    static func parseOffset(_ argument: Bytes, unit: Int = 1) throws -> Int {
         guard let count = argument.asInteger, (0...Int64(UInt32.max) / Int64(unit)).contains(count) else {
             throw CommandError("bit offset is not an integer or out of range")
         }
         return Int(count) * unit
     }
 
-    private static func location(_ argument: Bytes) throws -> (index: Int, mask: UInt8) {
-        let offset = try offset(argument)
+    private static func parseBitLocation(_ argument: Bytes) throws -> (index: Int, mask: UInt8) {
+        let offset = try parseOffset(argument)
         return (offset / 8, 0x80 >> UInt8(offset % 8))
     }
 
     /// Parses the BYTE or BIT option, and returns the size of that unit in bits.
-    private static func unit(_ argument: Bytes?) throws -> Int {
+    private static func parseUnit(_ argument: Bytes?) throws -> Int {
         switch argument?.keyword {
         case nil, "byte": 8
         case "bit": 1
@@ -119,12 +119,12 @@ enum BitCommands {
         }
     }
 
-    private static func range(from start: Int64, through end: Int64, unit: Int, in value: Bytes) -> Range<Int> {
+    private static func bitRange(from start: Int64, through end: Int64, unit: Int, in value: Bytes) -> Range<Int> {
         let range = SubstringCommands.range(from: start, through: end, length: 8 * value.count / unit)
         return range.lowerBound * unit..<range.upperBound * unit
     }
 
-    private static func bytes(of bits: Range<Int>) -> Range<Int> { bits.lowerBound / 8..<(bits.upperBound + 7) / 8 }
+    private static func byteRange(of bits: Range<Int>) -> Range<Int> { bits.lowerBound / 8..<(bits.upperBound + 7) / 8 }
 
     /// The bits of the byte at `index` that are in the range.
     private static func mask(of bits: Range<Int>, at index: Int) -> UInt8 {

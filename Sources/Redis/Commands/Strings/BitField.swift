@@ -24,25 +24,26 @@ struct BitField {
         self.width = Int(width)
         offset =
             position.first == UInt8(ascii: "#")
-            ? try BitCommands.offset(Array(position.dropFirst()), unit: self.width) : try BitCommands.offset(position)
+            ? try BitCommands.parseOffset(Array(position.dropFirst()), unit: self.width)
+            : try BitCommands.parseOffset(position)
     }
 
     /// The indices of the bytes that the field occupies, at most nine.
-    var bytes: Range<Int> { offset / 8..<(offset + width + 7) / 8 }
+    var byteRange: Range<Int> { offset / 8..<(offset + width + 7) / 8 }
 
     private var mask: Int128 { (1 << width) - 1 }
-    private var range: ClosedRange<Int128> { isSigned ? (~(mask >> 1))...(mask >> 1) : 0...mask }
+    private var valueRange: ClosedRange<Int128> { isSigned ? (~(mask >> 1))...(mask >> 1) : 0...mask }
     /// The number of bits after the field in its last byte.
-    private var shift: Int { 8 * bytes.upperBound - offset - width }
+    private var shift: Int { 8 * byteRange.upperBound - offset - width }
 
     /// Reads the field. The string is treated as padded with zeros.
     func value(in string: Bytes) -> Int128 { wrapping(window(in: string) >> shift) }
 
     /// Writes the field.
-    /// - Parameter string: must be long enough to contain `bytes`.
+    /// - Parameter string: must be long enough to contain `byteRange`.
     func store(_ value: Int128, in string: inout Bytes) {
         var window = window(in: string) & ~(mask << shift) | (value & mask) << shift
-        for index in bytes.reversed() {
+        for index in byteRange.reversed() {
             string[index] = UInt8(truncatingIfNeeded: window)
             window >>= 8
         }
@@ -52,14 +53,17 @@ struct BitField {
     func fitting(_ value: Int128, _ overflow: Overflow) -> Int128? {
         switch overflow {
         case .wrap: wrapping(value)
-        case .saturate: min(max(value, range.lowerBound), range.upperBound)
-        case .fail: range.contains(value) ? value : nil
+        case .saturate: min(max(value, valueRange.lowerBound), valueRange.upperBound)
+        case .fail: valueRange.contains(value) ? value : nil
         }
     }
 
-    private func wrapping(_ value: Int128) -> Int128 { ((value - range.lowerBound) & mask) + range.lowerBound }
+    private func wrapping(_ value: Int128) -> Int128 {
+        ((value - valueRange.lowerBound) & mask) + valueRange.lowerBound
+    }
 
+    /// The bytes that the field occupies, as one big-endian integer.
     private func window(in string: Bytes) -> Int128 {
-        bytes.reduce(0) { $0 << 8 | ($1 < string.count ? Int128(string[$1]) : 0) }
+        byteRange.reduce(0) { $0 << 8 | ($1 < string.count ? Int128(string[$1]) : 0) }
     }
 }

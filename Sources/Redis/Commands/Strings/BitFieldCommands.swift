@@ -1,9 +1,9 @@
 /// BITFIELD and BITFIELD_RO.
 enum BitFieldCommands {
     static let all = [
-        Command("bitfield", -2, .write, keys: .one) { try run(operations(in: $0, $1), on: $0[1], $1) },
+        Command("bitfield", -2, .write, keys: .one) { try run(parseOperations(in: $0, $1), on: $0[1], $1) },
         Command("bitfield_ro", -2, keys: .one) { arguments, context in
-            let operations = try operations(in: arguments, context)
+            let operations = try parseOperations(in: arguments, context)
             guard operations.allSatisfy({ $0.action == .get }) else {
                 throw CommandError("BITFIELD_RO only supports the GET subcommand")
             }
@@ -33,22 +33,22 @@ enum BitFieldCommands {
         }
     }
 
-    private static func operations(in arguments: [Bytes], _ context: CommandContext) throws -> [Operation] {
-        var (rest, overflow, operations) = (arguments.dropFirst(2), BitField.Overflow.wrap, [Operation]())
-        while let name = rest.popFirst()?.keyword {
+    private static func parseOperations(in arguments: [Bytes], _ context: CommandContext) throws -> [Operation] {
+        var (remaining, overflow, operations) = (arguments.dropFirst(2), BitField.Overflow.wrap, [Operation]())
+        while let name = remaining.popFirst()?.keyword {
             try context.budget.spend(Work.edit)
-            if name == "overflow", let mode = rest.popFirst()?.keyword {
+            if name == "overflow", let mode = remaining.popFirst()?.keyword {
                 guard let named = BitField.Overflow(rawValue: mode) else {
                     throw CommandError("Invalid OVERFLOW type specified")
                 }
                 overflow = named
                 continue
             }
-            guard let action = Action(rawValue: name), rest.count >= (action == .get ? 2 : 3) else {
+            guard let action = Action(rawValue: name), remaining.count >= (action == .get ? 2 : 3) else {
                 throw CommandError.syntax
             }
-            let field = try BitField(type: rest.removeFirst(), position: rest.removeFirst())
-            let operand = action == .get ? 0 : try rest.removeFirst().integer()
+            let field = try BitField(type: remaining.removeFirst(), position: remaining.removeFirst())
+            let operand = action == .get ? 0 : try remaining.removeFirst().integer()
             operations.append(Operation(action: action, field: field, operand: operand, overflow: overflow))
         }
         return operations
@@ -57,7 +57,7 @@ enum BitFieldCommands {
     private static func run(_ operations: [Operation], on key: Bytes, _ context: CommandContext) throws -> Reply {
         var entry = try context.get(key, as: .string) ?? Entry(payload: [])
         // As in Redis, the string grows even for a write that fails.
-        let length = operations.lazy.filter { $0.action != .get }.map(\.field.bytes.upperBound).max() ?? 0
+        let length = operations.lazy.filter { $0.action != .get }.map(\.field.byteRange.upperBound).max() ?? 0
         let grows = length > entry.payload.count
         if grows { try context.keyspace.checkLength(length) }
         entry.payload.padWithZeros(to: length)

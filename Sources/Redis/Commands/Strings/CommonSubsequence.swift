@@ -1,6 +1,6 @@
 /// LCS: the longest common subsequence of two strings, in O(product of their lengths) time and memory.
 enum CommonSubsequence {
-    static let command = Command("lcs", -3, .long, keys: .two, run)
+    static let command = Command("lcs", -3, .longRunning, keys: .two, run)
 
     /// The limit on the product of the lengths. The shorter string then has at most 4,096 bytes, so a subsequence's
     /// length fits in 16 bits.
@@ -8,8 +8,8 @@ enum CommonSubsequence {
 
     /// A run of adjacent bytes of the subsequence, with its offset in each string.
     private struct Match {
-        var first: Int
-        var second: Int
+        var firstOffset: Int
+        var secondOffset: Int
         var length: Int
     }
 
@@ -20,13 +20,13 @@ enum CommonSubsequence {
         var minimumMatchLength: Int64 = 0
 
         init(_ arguments: ArraySlice<Bytes>) throws {
-            var rest = arguments
-            while let option = rest.popFirst()?.keyword {
+            var remaining = arguments
+            while let option = remaining.popFirst()?.keyword {
                 switch option {
                 case "len": wantsLength = true
                 case "idx": wantsIndices = true
                 case "withmatchlen": wantsMatchLengths = true
-                case "minmatchlen" where !rest.isEmpty: minimumMatchLength = try rest.removeFirst().integer()
+                case "minmatchlen" where !remaining.isEmpty: minimumMatchLength = try remaining.removeFirst().integer()
                 default: throw CommandError.syntax
                 }
             }
@@ -37,7 +37,7 @@ enum CommonSubsequence {
     }
 
     private static func run(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        let (first, second) = (try string(arguments[1], context), try string(arguments[2], context))
+        let (first, second) = (try readString(arguments[1], context), try readString(arguments[2], context))
         let options = try Options(arguments[3...])
         guard first.count * second.count <= maximumCells else {
             throw CommandAbort.tooLarge(
@@ -45,21 +45,23 @@ enum CommonSubsequence {
         }
         let cells = (first.count + 1) * (second.count + 1)
         try context.budget.spend(Work.examining(cells))
-        try context.budget.hold(cells * MemoryLayout<UInt16>.stride)
-        let matches = matches(first, second)
+        try context.budget.holdForCommand(cells * MemoryLayout<UInt16>.stride)
+        let matches = findMatches(first, second)
         let length = Reply.count(matches.reduce(0) { $0 + $1.length })
         if options.wantsLength { return length }
         guard options.wantsIndices else {
-            return .bulk(matches.reversed().flatMap { first[$0.first...].prefix($0.length) })
+            return .bulk(matches.reversed().flatMap { first[$0.firstOffset...].prefix($0.length) })
         }
         let listed = matches.filter { $0.length >= options.minimumMatchLength }.map { match in
-            let ranges = [match.first, match.second].map { Reply.array([.count($0), .count($0 + match.length - 1)]) }
+            let ranges = [match.firstOffset, match.secondOffset].map {
+                Reply.array([.count($0), .count($0 + match.length - 1)])
+            }
             return Reply.array(options.wantsMatchLengths ? ranges + [.count(match.length)] : ranges)
         }
         return .map([.text("matches"), .array(listed), .text("len"), length])
     }
 
-    private static func string(_ key: Bytes, _ context: CommandContext) throws -> Bytes {
+    private static func readString(_ key: Bytes, _ context: CommandContext) throws -> Bytes {
         guard let entry = try context.get(key) else { return [] }
         guard entry.type == .string else { throw CommandError("The specified keys must contain string values") }
         return entry.payload
@@ -67,7 +69,7 @@ enum CommonSubsequence {
 
     /// Finds the matches, from the end of the strings to their start. If several subsequences are equally long, the
     /// result is the one that Redis returns.
-    private static func matches(_ first: Bytes, _ second: Bytes) -> [Match] {
+    private static func findMatches(_ first: Bytes, _ second: Bytes) -> [Match] {
         let width = second.count + 1
         // The cell `row * width + column` holds the length of the longest common subsequence of the first `row` bytes
         // of `first` and the first `column` bytes of `second`.
@@ -85,7 +87,7 @@ enum CommonSubsequence {
             let end = row
             while row > 0, column > 0, first[row - 1] == second[column - 1] { (row, column) = (row - 1, column - 1) }
             if row < end {
-                matches.append(Match(first: row, second: column, length: end - row))
+                matches.append(Match(firstOffset: row, secondOffset: column, length: end - row))
             } else if lengths[(row - 1) * width + column] > lengths[row * width + column - 1] {
                 row -= 1
             } else {

@@ -20,8 +20,8 @@ struct ExtendedFloat {
 
     /// Adds two numbers, which must both be finite.
     static func + (left: ExtendedFloat, right: ExtendedFloat) -> ExtendedFloat {
-        let isOrdered = (left.exponent, left.significand) >= (right.exponent, right.significand)
-        let (large, small) = isOrdered ? (left, right) : (right, left)
+        let isLeftLarger = (left.exponent, left.significand) >= (right.exponent, right.significand)
+        let (large, small) = isLeftLarger ? (left, right) : (right, left)
         // If the exponents differ by more, `small` is less than a quarter of a unit in the last place of `large`.
         guard large.exponent - small.exponent <= 66 else { return large }
         var sum = BigNatural(large.significand)
@@ -53,16 +53,16 @@ extension ExtendedFloat {
     /// underflow.
     init?(parsing text: Bytes) {
         guard text.count <= Self.maximumTextLength else { return nil }
-        var rest = text[...]
-        let isNegative = Self.takeSign(&rest)
-        if ["inf", "infinity"].contains(Array(rest.prefix(9)).keyword) {
+        var remaining = text[...]
+        let isNegative = Self.takeSign(&remaining)
+        if ["inf", "infinity"].contains(Array(remaining.prefix(9)).keyword) {
             self = .infinity
             return
         }
-        let isHexadecimal = Array(rest.prefix(2)).keyword == "0x"
-        if isHexadecimal { rest.removeFirst(2) }
-        guard var (digits, fractionLength) = Self.takeDigits(&rest, radix: isHexadecimal ? 16 : 10),
-            let power = Self.power(rest, marker: UInt8(ascii: isHexadecimal ? "p" : "e"))
+        let isHexadecimal = Array(remaining.prefix(2)).keyword == "0x"
+        if isHexadecimal { remaining.removeFirst(2) }
+        guard var (digits, fractionLength) = Self.takeDigits(&remaining, radix: isHexadecimal ? 16 : 10),
+            let power = Self.parseExponent(remaining, marker: UInt8(ascii: isHexadecimal ? "p" : "e"))
         else { return nil }
         if digits.isZero {
             self = .zero
@@ -100,17 +100,17 @@ extension ExtendedFloat {
     }
 
     /// Consumes an optional sign, and returns whether it is a minus.
-    private static func takeSign(_ rest: inout ArraySlice<UInt8>) -> Bool {
-        guard rest.first == UInt8(ascii: "-") || rest.first == UInt8(ascii: "+") else { return false }
-        return rest.removeFirst() == UInt8(ascii: "-")
+    private static func takeSign(_ remaining: inout ArraySlice<UInt8>) -> Bool {
+        guard remaining.first == UInt8(ascii: "-") || remaining.first == UInt8(ascii: "+") else { return false }
+        return remaining.removeFirst() == UInt8(ascii: "-")
     }
 
     /// Consumes the digits and the radix point. Returns the digits as one integer, and the number of digits after the
     /// point; `nil` if there are no digits.
-    private static func takeDigits(_ rest: inout ArraySlice<UInt8>, radix: Int) -> (BigNatural, Int)? {
+    private static func takeDigits(_ remaining: inout ArraySlice<UInt8>, radix: Int) -> (BigNatural, Int)? {
         var (number, count) = (BigNatural(0), 0)
         var point: Int?
-        while let byte = rest.first {
+        while let byte = remaining.first {
             if byte == UInt8(ascii: "."), point == nil {
                 point = count
             } else if let digit = Character(Unicode.Scalar(byte)).hexDigitValue, digit < radix {
@@ -119,18 +119,18 @@ extension ExtendedFloat {
             } else {
                 break
             }
-            rest.removeFirst()
+            remaining.removeFirst()
         }
         return count == 0 ? nil : (number, count - (point ?? count))
     }
 
     /// Parses the optional exponent, which must end the text. A huge exponent saturates.
-    private static func power(_ text: ArraySlice<UInt8>, marker: UInt8) -> Int? {
-        var rest = text
-        guard let first = rest.popFirst() else { return 0 }
-        let isNegative = takeSign(&rest)
-        guard first | 0x20 == marker, !rest.isEmpty, rest.allSatisfy({ $0 &- 0x30 < 10 }) else { return nil }
-        let magnitude = rest.reduce(0) { min($0 * 10 + Int($1 - 0x30), 1_000_000) }
+    private static func parseExponent(_ text: ArraySlice<UInt8>, marker: UInt8) -> Int? {
+        var remaining = text
+        guard let first = remaining.popFirst() else { return 0 }
+        let isNegative = takeSign(&remaining)
+        guard first | 0x20 == marker, !remaining.isEmpty, remaining.allSatisfy({ $0 &- 0x30 < 10 }) else { return nil }
+        let magnitude = remaining.reduce(0) { min($0 * 10 + Int($1 - 0x30), 1_000_000) }
         return isNegative ? -magnitude : magnitude
     }
 }

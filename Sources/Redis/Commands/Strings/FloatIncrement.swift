@@ -3,13 +3,13 @@ enum FloatIncrement {
     /// Adds `increment` to `current`, both of which are text.
     /// - Parameters:
     ///   - current: `nil` is treated as zero.
-    ///   - invalidCurrent: thrown if `current` is not a number.
+    ///   - invalidCurrentError: thrown if `current` is not a number.
     /// - Returns: the sum with at most 17 decimals and no exponent.
     static func add(
-        _ increment: Bytes, to current: Bytes?, invalidCurrent: CommandError = .notAFloat
+        _ increment: Bytes, to current: Bytes?, invalidCurrentError: CommandError = .notAFloat
     ) throws -> Bytes {
         guard let right = ExtendedFloat(parsing: increment) else { throw CommandError.notAFloat }
-        guard let left = current.map(ExtendedFloat.init(parsing:)) ?? .zero else { throw invalidCurrent }
+        guard let left = current.map(ExtendedFloat.init(parsing:)) ?? .zero else { throw invalidCurrentError }
         guard left.isFinite, right.isFinite, case let sum = left + right, sum.isFinite else {
             throw CommandError("increment would produce NaN or Infinity")
         }

@@ -5,13 +5,13 @@
 /// value, see `SparseRegisters`.
 struct HyperLogLog {
     static let registerCount: Int = 1 << indexBits
-    static let corrupt: CommandError = CommandError(code: "INVALIDOBJ", "Corrupted HLL object detected")
+    static let corruptionError: CommandError = CommandError(code: "INVALIDOBJ", "Corrupted HLL object detected")
 
     private static let indexBits: Int = 14
     private static let headerBytes: Int = 16
     private static let denseBytes: Int = registerCount * 6 / 8
     /// The maximum size of a sparse value: the default of Redis's `hll-sparse-max-bytes`.
-    private static let sparseLimit: Int = 3_000
+    private static let maximumSparseBytes: Int = 3_000
     private static let magic: Bytes = Array("HYLL".utf8)
 
     private var header: Bytes = magic + [1] + Bytes(repeating: 0, count: 11)
@@ -56,7 +56,7 @@ struct HyperLogLog {
     mutating func encoded() throws -> Bytes {
         var body: Bytes? = sparse?.encoded
         try budget.spend(SparseRegisters.work(bytes: body?.count ?? 0))
-        if Self.headerBytes + (body?.count ?? 0) > Self.sparseLimit { body = nil }
+        if Self.headerBytes + (body?.count ?? 0) > Self.maximumSparseBytes { body = nil }
         if body == nil { try makeDense() }
         (header[4], header[15]) = (body == nil ? 0 : 1, header[15] | 0x80)
         return header + (body ?? dense)
@@ -67,17 +67,17 @@ struct HyperLogLog {
         try budget.spend(Work.lookup + element.count)
         let hash: UInt64 = MurmurHash.hash(element, seed: 0xADC8_3B19)
         let zeros: Int = min((hash >> Self.indexBits).trailingZeroBitCount, 64 - Self.indexBits)
-        return try raise(Int(hash % UInt64(Self.registerCount)), to: UInt8(zeros + 1))
+        return try raiseRegister(Int(hash % UInt64(Self.registerCount)), to: UInt8(zeros + 1))
     }
 
     mutating func merge(_ other: HyperLogLog) throws {
         if let registers = other.sparse?.registers {
             try budget.spend(registers.count * Work.lookup)
-            for register in registers { try raise(Int(register.index), to: register.value) }
+            for register in registers { try raiseRegister(Int(register.index), to: register.value) }
         } else {
             try makeDense()
             try budget.spend(6 * Self.registerCount)
-            for index in 0..<Self.registerCount { raiseDense(index, to: other.denseRegister(index)) }
+            for index in 0..<Self.registerCount { raiseDenseRegister(index, to: other.denseRegister(index)) }
         }
     }
 
@@ -94,18 +94,20 @@ struct HyperLogLog {
     }
 
     @discardableResult
-    private mutating func raise(_ index: Int, to value: UInt8) throws -> Bool {
-        // Hashed elements rarely form runs, so each register takes at least a byte, and more than `sparseLimit`
+    private mutating func raiseRegister(_ index: Int, to value: UInt8) throws -> Bool {
+        // Hashed elements rarely form runs, so each register takes at least a byte, and more than `maximumSparseBytes`
         // registers would exceed the size limit when encoded.
-        if value > SparseRegisters.largestValue || sparse?.registers.count ?? 0 > Self.sparseLimit { try makeDense() }
-        return sparse?.raise(index, to: value) ?? raiseDense(index, to: value)
+        if value > SparseRegisters.maximumValue || sparse?.registers.count ?? 0 > Self.maximumSparseBytes {
+            try makeDense()
+        }
+        return sparse?.raise(index, to: value) ?? raiseDenseRegister(index, to: value)
     }
 
     private mutating func makeDense() throws {
         guard let registers = sparse.take()?.registers else { return }
         try budget.spend(Work.copying(Self.denseBytes) + registers.count * Work.step)
         dense = Bytes(repeating: 0, count: Self.denseBytes)
-        for register in registers { raiseDense(Int(register.index), to: register.value) }
+        for register in registers { raiseDenseRegister(Int(register.index), to: register.value) }
     }
 
     private func denseRegister(_ index: Int) -> UInt8 {
@@ -114,7 +116,7 @@ struct HyperLogLog {
     }
 
     @discardableResult
-    private mutating func raiseDense(_ index: Int, to value: UInt8) -> Bool {
+    private mutating func raiseDenseRegister(_ index: Int, to value: UInt8) -> Bool {
         let old: UInt8 = denseRegister(index)
         guard value > old else { return false }
         let (byte, shift): (Int, UInt8) = (index * 6 / 8, UInt8(truncatingIfNeeded: (index * 6) & 7))

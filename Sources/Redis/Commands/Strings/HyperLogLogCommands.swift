@@ -8,7 +8,7 @@ enum HyperLogLogCommands {
 
     private static func add(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let entry: Entry? = try context.get(arguments[1], as: .string)
-        var counter: HyperLogLog = try counter(in: entry, context)
+        var counter: HyperLogLog = try decodeOrCreate(from: entry, context)
         let changes: Int = try arguments[2...].count { try counter.add($0) }
         guard changes > 0 || entry == nil else { return .integer(0) }
         try context.put(
@@ -37,12 +37,12 @@ enum HyperLogLogCommands {
     private static func union(of first: Entry?, _ keys: ArraySlice<Bytes>, _ context: CommandContext) throws
         -> HyperLogLog
     {
-        var union: HyperLogLog = try counter(in: first, context)
-        for key in keys { try union.merge(counter(in: context.get(key, as: .string), context)) }
+        var union: HyperLogLog = try decodeOrCreate(from: first, context)
+        for key in keys { try union.merge(decodeOrCreate(from: context.get(key, as: .string), context)) }
         return union
     }
 
-    private static func counter(in entry: Entry?, _ context: CommandContext) throws -> HyperLogLog {
+    private static func decodeOrCreate(from entry: Entry?, _ context: CommandContext) throws -> HyperLogLog {
         try entry.map { try HyperLogLog($0.payload, budget: context.budget) } ?? HyperLogLog(budget: context.budget)
     }
 }

@@ -4,15 +4,15 @@ enum MurmurHash {
 
     static func hash(_ input: Bytes, seed: UInt64) -> UInt64 {
         var state: UInt64 = seed ^ (UInt64(input.count) &* multiplier)
-        let tail: Int = input.count & ~7
+        let tailStart: Int = input.count & ~7
         input.withUnsafeBytes { buffer in
-            for offset in stride(from: 0, to: tail, by: 8) {
+            for offset in stride(from: 0, to: tailStart, by: 8) {
                 let word: UInt64 = UInt64(littleEndian: buffer.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
                 state = (state ^ (fold(word &* multiplier) &* multiplier)) &* multiplier
             }
         }
-        if tail < input.count {
-            let word: UInt64 = input[tail...].reversed().reduce(0) { $0 << 8 | UInt64($1) }
+        if tailStart < input.count {
+            let word: UInt64 = input[tailStart...].reversed().reduce(0) { $0 << 8 | UInt64($1) }
             state = (state ^ word) &* multiplier
         }
         return fold(fold(state) &* multiplier)

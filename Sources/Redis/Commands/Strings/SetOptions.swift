@@ -13,31 +13,31 @@ struct SetOptions {
     private(set) var expiry: Expiry?
 
     init(set arguments: ArraySlice<Bytes>) throws {
-        var rest = arguments
-        while let option = rest.popFirst()?.keyword {
+        var remaining = arguments
+        while let option = remaining.popFirst()?.keyword {
             switch option {
             case "nx" where mustExist != true: mustExist = false
             case "xx" where mustExist != false: mustExist = true
             case "get": returnsPrevious = true
-            case "keepttl": try choose(.keep)
-            default: try chooseTime(option, rest.popFirst())
+            case "keepttl": try setExpiry(.keep)
+            default: try setExpiryTime(option, remaining.popFirst())
             }
         }
     }
 
     init(getex arguments: ArraySlice<Bytes>) throws {
-        var rest = arguments
-        while let option = rest.popFirst()?.keyword {
-            if option == "persist" { try choose(.remove) } else { try chooseTime(option, rest.popFirst()) }
+        var remaining = arguments
+        while let option = remaining.popFirst()?.keyword {
+            if option == "persist" { try setExpiry(.remove) } else { try setExpiryTime(option, remaining.popFirst()) }
         }
     }
 
-    private mutating func chooseTime(_ option: String, _ time: Bytes?) throws {
+    private mutating func setExpiryTime(_ option: String, _ time: Bytes?) throws {
         guard let form = ExpiryForm(option: option), let time else { throw CommandError.syntax }
-        try choose(.change(form, time))
+        try setExpiry(.change(form, time))
     }
 
-    private mutating func choose(_ new: Expiry) throws {
+    private mutating func setExpiry(_ new: Expiry) throws {
         switch (expiry, new) {
         case (nil, _), (.keep, .keep), (.remove, .remove): expiry = new
         case (.change(let first, _), .change(let second, _)) where first == second: expiry = new

@@ -6,7 +6,7 @@
 struct SparseRegisters {
     typealias Register = (index: UInt16, value: UInt8)
 
-    static let largestValue: UInt8 = 32
+    static let maximumValue: UInt8 = 32
 
     /// The registers, sorted by index.
     private(set) var registers: [Register] = []
@@ -14,22 +14,22 @@ struct SparseRegisters {
     init() {}
 
     /// Decodes the runs.
-    /// - Throws: `HyperLogLog.corrupt`.
+    /// - Throws: `HyperLogLog.corruptionError`.
     init(_ stored: ArraySlice<UInt8>) throws {
-        var (rest, index): (ArraySlice<UInt8>, Int) = (stored, 0)
-        while let code = rest.popFirst() {
+        var (remaining, index): (ArraySlice<UInt8>, Int) = (stored, 0)
+        while let code = remaining.popFirst() {
             var length: Int = Int(code & (code < 0x80 ? 0x3F : 0x03))
             if code >> 6 == 1 {
-                guard let low = rest.popFirst() else { throw HyperLogLog.corrupt }
+                guard let low = remaining.popFirst() else { throw HyperLogLog.corruptionError }
                 length = length << 8 | Int(low)
             }
-            guard index + length < HyperLogLog.registerCount else { throw HyperLogLog.corrupt }
+            guard index + length < HyperLogLog.registerCount else { throw HyperLogLog.corruptionError }
             if code >= 0x80 {
                 for offset in 0...length { registers.append((UInt16(index + offset), (code >> 2 & 0x1F) + 1)) }
             }
             index += length + 1
         }
-        guard index == HyperLogLog.registerCount else { throw HyperLogLog.corrupt }
+        guard index == HyperLogLog.registerCount else { throw HyperLogLog.corruptionError }
     }
 
     /// The cost of decoding or encoding.
@@ -52,7 +52,7 @@ struct SparseRegisters {
     }
 
     /// Raises a register to `value` if it is lower. Returns whether the register changed.
-    /// - Parameter value: from 1 to `largestValue`.
+    /// - Parameter value: from 1 to `maximumValue`.
     mutating func raise(_ index: Int, to value: UInt8) -> Bool {
         var (low, high): (Int, Int) = (0, registers.count)
         while low < high {

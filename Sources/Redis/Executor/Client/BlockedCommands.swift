@@ -2,7 +2,7 @@ import KVRedisCommands
 
 /// A listener's blocking commands, such as BLPOP. Each command waits here, and runs again when the executor wakes it.
 final class BlockedCommands {
-    private final class Blocked {
+    private final class BlockedCommand {
         var request: Request
         var waiter: Request.Waiter
         var client = ClientIdentity()
@@ -14,7 +14,7 @@ final class BlockedCommands {
         var expiresAt: UInt64?
         var attempt: Submission?
         /// Whether a wake-up arrived during the current attempt.
-        var isWoken = false
+        var hasPendingWakeUp = false
         var session: UInt64 = 0
 
         init(_ request: Request, id: UInt64, now: UInt64, completion: @escaping (Completion) -> Void) {
@@ -31,17 +31,17 @@ final class BlockedCommands {
 
     /// The limit on the total size of one read-only token's blocked commands. The executor tracks each of their keys,
     /// and a write to a key reruns all commands that wait for that key.
-    static let readOnlyBytes: Int = 4 << 20
-    private static let overQuota = CommandError(
-        "the blocked commands of a read-only token are limited to \(readOnlyBytes) bytes at a listener; wait for fewer streams"
+    static let readOnlyQuotaBytes: Int = 4 << 20
+    private static let quotaError = CommandError(
+        "the blocked commands of a read-only token are limited to \(readOnlyQuotaBytes) bytes at a listener; wait for fewer streams"
     )
 
     private let messageSender: MessageSender
     private let submit: (Submission) -> Void
-    private var commands: [UInt64: Blocked] = [:]
-    private var chargedBytes: [String: Int] = [:]
+    private var commands: [UInt64: BlockedCommand] = [:]
+    private var chargedBytesByToken: [String: Int] = [:]
     private var lastID: UInt64 = 0
-    private var nextExpiry = UInt64.max
+    private var nextExpiryAt = UInt64.max
     private var session: UInt64 = 0
 
     init(_ messageSender: MessageSender, submit: @escaping (Submission) -> Void) {
@@ -55,10 +55,10 @@ final class BlockedCommands {
     /// Starts a blocking command, and returns its ID for `cancel`.
     func add(_ request: Request, from client: ClientIdentity, completion: @escaping (Completion) -> Void) -> UInt64 {
         lastID += 1
-        let blocked = Blocked(request, id: lastID, now: messageSender.host.now, completion: completion)
+        let blocked = BlockedCommand(request, id: lastID, now: messageSender.host.now, completion: completion)
         blocked.client = client
         commands[lastID] = blocked
-        attempt(blocked)
+        startAttempt(blocked)
         return lastID
     }
 
@@ -67,6 +67,7 @@ final class BlockedCommands {
         messageSender.cancelledWaiters.append(id)
     }
 
+    /// Makes the command time out now.
     func interrupt(_ id: UInt64) {
         commands[id]?.expiresAt = 0
         if commands[id] != nil { wake(id) }
@@ -74,7 +75,7 @@ final class BlockedCommands {
 
     func wake(_ id: UInt64) {
         guard let blocked = commands[id] else { return messageSender.cancelledWaiters.append(id) }
-        if blocked.attempt == nil { attempt(blocked) } else { blocked.isWoken = true }
+        if blocked.attempt == nil { startAttempt(blocked) } else { blocked.hasPendingWakeUp = true }
     }
 
     /// Switches to a new session with the executor. Commands that blocked in an earlier session are retried, because
@@ -93,41 +94,41 @@ final class BlockedCommands {
     }
 
     func advance(now: UInt64) {
-        if now >= nextExpiry {
+        if now >= nextExpiryAt {
             retry { now >= $0.expiresAt ?? .max }
-            nextExpiry = commands.values.lazy.filter { $0.attempt == nil }.compactMap(\.expiresAt).min() ?? .max
+            nextExpiryAt = commands.values.lazy.filter { $0.attempt == nil }.compactMap(\.expiresAt).min() ?? .max
         }
-        if nextExpiry != .max { messageSender.host.schedule(after: nextExpiry - min(now, nextExpiry)) }
+        if nextExpiryAt != .max { messageSender.host.schedule(after: nextExpiryAt - min(now, nextExpiryAt)) }
     }
 
     @discardableResult
-    private func remove(_ id: UInt64) -> Blocked? {
+    private func remove(_ id: UInt64) -> BlockedCommand? {
         guard let blocked = commands.removeValue(forKey: id) else { return nil }
-        if blocked.chargedBytes > 0 { chargedBytes[blocked.client.token, default: 0] -= blocked.chargedBytes }
+        if blocked.chargedBytes > 0 { chargedBytesByToken[blocked.client.token, default: 0] -= blocked.chargedBytes }
         return blocked
     }
 
     /// Charges a read-only token's command to the token's quota. Returns `false` if it would exceed the quota.
-    private func charge(_ blocked: Blocked) -> Bool {
+    private func charge(_ blocked: BlockedCommand) -> Bool {
         guard !blocked.request.isWritePermitted else { return true }
         let (token, bytes) = (blocked.client.token, blocked.request.bytes)
-        guard chargedBytes[token, default: 0] + bytes <= Self.readOnlyBytes else { return false }
-        chargedBytes[token, default: 0] += bytes
+        guard chargedBytesByToken[token, default: 0] + bytes <= Self.readOnlyQuotaBytes else { return false }
+        chargedBytesByToken[token, default: 0] += bytes
         blocked.chargedBytes = bytes
         return true
     }
 
-    private func retry(where isIncluded: (Blocked) -> Bool) {
-        let due = commands.values.filter { $0.attempt == nil && isIncluded($0) }
-        for blocked in due.sorted(by: { $0.waiter.id < $1.waiter.id }) { attempt(blocked) }
+    private func retry(where isIncluded: (BlockedCommand) -> Bool) {
+        let commandsToRetry = commands.values.filter { $0.attempt == nil && isIncluded($0) }
+        for blocked in commandsToRetry.sorted(by: { $0.waiter.id < $1.waiter.id }) { startAttempt(blocked) }
     }
 
     /// Submits the command. A timeout triggers one last attempt, so that the null reply is linearizable like any read.
-    private func attempt(_ blocked: Blocked) {
+    private func startAttempt(_ blocked: BlockedCommand) {
         let now = messageSender.host.now
-        blocked.waiter.isLast = now >= blocked.expiresAt ?? .max
+        blocked.waiter.isFinalAttempt = now >= blocked.expiresAt ?? .max
         blocked.request.waiter = blocked.waiter
-        blocked.isWoken = false
+        blocked.hasPendingWakeUp = false
         let deadline = now + messageSender.settings.timeout
         let submission = Submission(
             [blocked.request], from: blocked.client, deadline: deadline,
@@ -139,26 +140,26 @@ final class BlockedCommands {
         submit(submission)
     }
 
-    private func receive(_ completion: Completion, for blocked: Blocked) {
+    private func receive(_ completion: Completion, for blocked: BlockedCommand) {
         blocked.attempt = nil
         if case .responses(let responses) = completion,
             case .blocked(let session, let ticket, let timeout, let retry)? = responses.first
         {
             guard blocked.chargedBytes > 0 || charge(blocked) else {
                 cancel(blocked.waiter.id)
-                return blocked.completion(.responses([.reply(Self.overQuota.reply.encoded(as: .resp2))]))
+                return blocked.completion(.responses([.reply(Self.quotaError.reply.encoded(as: .resp2))]))
             }
             if let retry, let call = try? Request.Call(retry) { blocked.request.body = .call(call) }
             let expiresAt = blocked.expiresAt ?? (timeout == 0 ? .max : blocked.startedAt + min(timeout, 1 << 62))
             (blocked.waiter.ticket, blocked.session, blocked.expiresAt) = (ticket, session, expiresAt)
-            nextExpiry = min(nextExpiry, expiresAt)
+            nextExpiryAt = min(nextExpiryAt, expiresAt)
             // Retry if the response is from another session: it may come from the deduplication record of an earlier
             // leader.
-            if blocked.isWoken || session != self.session { attempt(blocked) }
+            if blocked.hasPendingWakeUp || session != self.session { startAttempt(blocked) }
             return
         }
-        if completion == .failed(.unavailable), blocked.expiresAt != nil, !blocked.waiter.isLast {
-            return attempt(blocked)
+        if completion == .failed(.unavailable), blocked.expiresAt != nil, !blocked.waiter.isFinalAttempt {
+            return startAttempt(blocked)
         }
         remove(blocked.waiter.id)
         if case .failed = completion { messageSender.cancelledWaiters.append(blocked.waiter.id) }

@@ -6,9 +6,9 @@ package protocol ClientHost: AnyObject {
     /// The monotonic time in milliseconds.
     var now: UInt64 { get }
     /// The wall-clock time in milliseconds since 1970.
-    var wall: UInt64 { get }
+    var wallMilliseconds: UInt64 { get }
     /// The latest cluster level that the node knows of.
-    var level: Int { get }
+    var clusterLevel: Int { get }
     /// Sends a message to the database's executor. `completion` is called once, after this method has returned.
     func call(_ message: Bytes, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void)
     /// Calls `DatabaseClient.advance` within this many milliseconds, but not before this method has returned.

@@ -13,21 +13,21 @@ package final class DatabaseClient {
         /// Milliseconds after which a request without a result fails.
         package var timeout: UInt64
         /// The maximum value length, which can rise with the cluster level.
-        package var valueBytes: Int { valueLimit() }
+        package var maximumValueBytes: Int { valueLimit() }
         /// The size above which a message is sent in parts. It is larger than any message that a leader at cluster
         /// level 8 can serve.
-        package var undividedBytes: Int = 40 << 20
+        package var maximumUndividedBytes: Int = 40 << 20
         private let valueLimit: @Sendable () -> Int
 
         package init(
             database: String, sender: UInt64, address: String, timeout: UInt64,
-            valueBytes: @autoclosure @escaping @Sendable () -> Int
+            maximumValueBytes: @autoclosure @escaping @Sendable () -> Int
         ) {
             self.database = database
             self.sender = sender
             self.address = address
             self.timeout = timeout
-            valueLimit = valueBytes
+            valueLimit = maximumValueBytes
         }
     }
 
@@ -44,7 +44,7 @@ package final class DatabaseClient {
     /// fail before the client's own timeout.
     private static let extraReadTimeout: UInt64 = 30_000
     private static let pollRetryDelay: UInt64 = 20
-    private static let rememberedSessions = 64
+    private static let maximumEarlierSessions = 64
 
     package let subscriptions = Subscriptions()
     package private(set) lazy var census: KeyCensus = KeyCensus(messageSender) { [unowned self] in
@@ -55,24 +55,24 @@ package final class DatabaseClient {
     /// Called after each poll, when `listeners` is up to date.
     package var onPoll: () -> Void = {}
     private let messageSender: MessageSender
-    private let reads: Lane
-    private let writes: Lane
+    private let readLane: Lane
+    private let writeLane: Lane
     private let barrier: SubscriptionBarrier
-    private let blocked: BlockedCommands
+    private let blockedCommands: BlockedCommands
     private var session: UInt64 = 0
-    private var receivedEvents: UInt64 = 0
+    private var receivedEventCount: UInt64 = 0
     /// The number of events received in each recent session. A poll may reach a deposed leader again, which then
     /// resends the events that were never acknowledged to it.
     private var earlierSessions: [(id: UInt64, receivedEvents: UInt64)] = []
     /// The end of the previous leadership, from which polls ask the next leader to continue the keyspace events. See
     /// `Poll.resumesAfter`.
-    private var resumesAfter: LeadershipEnd?
+    private var resumesAfter: EndedLeadership?
     /// When the next poll is due; `nil` while a poll is outstanding.
-    private var nextPoll: UInt64? = 0
+    private var nextPollAt: UInt64? = 0
     /// The topics to announce to the executor after the next successful poll.
-    private var unannounced: Set<Topic> = []
-    /// The size of the topics in `unannounced`. `retriedBytes` is the size of the topics whose announcement is being
-    /// retried.
+    private var unannouncedTopics: Set<Topic> = []
+    /// The size of the topics in `unannouncedTopics`. `retriedBytes` is the size of the topics whose announcement is
+    /// being retried.
     private var unannouncedBytes: Int = 0
     private var retriedBytes: Int = 0
     private var isStopped = false
@@ -81,20 +81,20 @@ package final class DatabaseClient {
     /// - Parameter host: must outlive the client.
     package init(host: any ClientHost, settings: Settings) {
         messageSender = MessageSender(host: host, settings: settings)
-        reads = Lane(messageSender, isForWrites: false)
-        writes = Lane(messageSender, isForWrites: true)
-        barrier = SubscriptionBarrier(before: writes)
-        blocked = BlockedCommands(messageSender) { [reads, barrier] in
-            if $0.requests[0].mayWrite { barrier.add($0) } else { reads.add($0) }
+        readLane = Lane(messageSender, isForWrites: false)
+        writeLane = Lane(messageSender, isForWrites: true)
+        barrier = SubscriptionBarrier(before: writeLane)
+        blockedCommands = BlockedCommands(messageSender) { [readLane, barrier] in
+            if $0.requests[0].mayWrite { barrier.add($0) } else { readLane.add($0) }
         }
     }
 
     /// The size of the subscription changes whose announcement has failed, and has not succeeded since.
     package var backlogBytes: Int { unannouncedBytes + retriedBytes }
-    package var blockedCount: Int { blocked.count }
-    package var batches: UInt64 { reads.batches + writes.batches }
-    package var resends: UInt64 { writes.resends }
-    package var isIdle: Bool { reads.isIdle && writes.isIdle && barrier.isIdle }
+    package var blockedCount: Int { blockedCommands.count }
+    package var batchCount: UInt64 { readLane.batchCount + writeLane.batchCount }
+    package var resendCount: UInt64 { writeLane.resendCount }
+    package var isIdle: Bool { readLane.isIdle && writeLane.isIdle && barrier.isIdle }
 
     /// Runs requests in order, each at most once. To keep program order, a client must wait for the completion before
     /// it submits more. Writes are durable when their responses arrive.
@@ -105,9 +105,10 @@ package final class DatabaseClient {
     ) -> Handle {
         if requests.count == 1, case .call(let call) = requests[0].body {
             if call.command.flags.contains(.blocking) {
-                let id = blocked.add(requests[0], from: client, completion: completion)
+                let id = blockedCommands.add(requests[0], from: client, completion: completion)
                 return Handle(
-                    cancel: { [blocked] in blocked.cancel(id) }, interrupt: { [blocked] in blocked.interrupt(id) })
+                    cancel: { [blockedCommands] in blockedCommands.cancel(id) },
+                    interrupt: { [blockedCommands] in blockedCommands.interrupt(id) })
             }
             if call.command.flags.contains(.incremental) {
                 let command = IncrementalCommand(
@@ -122,8 +123,8 @@ package final class DatabaseClient {
 
     /// The number of a handle's writes that have never been sent and are queued behind other submissions. Cancelling
     /// the handle keeps these writes from running.
-    package func queuedRequests(of handle: Handle) -> Int {
-        guard let submission = handle.submission, !submission.isSent, !writes.isNext(submission) else { return 0 }
+    package func queuedWriteCount(of handle: Handle) -> Int {
+        guard let submission = handle.submission, !submission.isSent, !writeLane.isNext(submission) else { return 0 }
         return submission.requests.count
     }
 
@@ -131,23 +132,27 @@ package final class DatabaseClient {
     /// - Parameter precedesWrites: makes later writes wait for the announcement, for at most a third of their timeout.
     /// - Parameter completion: called after the first success or timeout.
     package func announce(_ topics: [Topic], precedesWrites: Bool = false, completion: @escaping () -> Void = {}) {
-        guard precedesWrites, !topics.isEmpty, !isStopped else { return report(topics[...], completion: completion) }
+        guard precedesWrites, !topics.isEmpty, !isStopped else {
+            return sendAnnouncement(topics[...], completion: completion)
+        }
         let ticket: SubscriptionBarrier.Ticket = barrier.addTicket(
             until: messageSender.host.now + messageSender.settings.timeout / 3)
-        report(topics[...]) { [messageSender] in
+        sendAnnouncement(topics[...]) { [messageSender] in
             ticket.isAnnounced = true
             messageSender.host.schedule(after: 0)
             completion()
         }
     }
 
-    private func report(_ topics: ArraySlice<Topic>, completion: @escaping () -> Void) {
+    private func sendAnnouncement(_ topics: ArraySlice<Topic>, completion: @escaping () -> Void) {
         guard !topics.isEmpty, !isStopped else { return completion() }
-        let first: [Topic] = Array(topics.prefix(1_000))
-        _ = enqueue([subscriptions.request(for: first)], from: ClientIdentity()) { [self] result in
-            guard case .failed = result else { return report(topics.dropFirst(first.count), completion: completion) }
+        let chunk: [Topic] = Array(topics.prefix(1_000))
+        _ = enqueue([subscriptions.subscribeRequest(for: chunk)], from: ClientIdentity()) { [self] result in
+            guard case .failed = result else {
+                return sendAnnouncement(topics.dropFirst(chunk.count), completion: completion)
+            }
             subscriptions.disconnectEventSubscribers(of: topics)
-            for topic in topics where unannounced.insert(topic).inserted { unannouncedBytes += topic.bytes }
+            for topic in topics where unannouncedTopics.insert(topic).inserted { unannouncedBytes += topic.memoryBytes }
             completion()
         }
     }
@@ -155,25 +160,25 @@ package final class DatabaseClient {
     /// Records that the leader has disappeared. Call this before completing the calls that were waiting for that
     /// leader.
     package func noteLostLeader() {
-        reads.noteLostLeader()
-        writes.noteLostLeader()
+        readLane.noteLostLeader()
+        writeLane.noteLostLeader()
     }
 
     package func advance() {
         let now = messageSender.host.now
-        blocked.advance(now: now)
+        blockedCommands.advance(now: now)
         if isStopped { census.stop() } else { census.advance(now: now) }
-        reads.advance(now: now)
+        readLane.advance(now: now)
         barrier.advance(now: now)
-        writes.advance(now: now)
-        guard let due = nextPoll, !isStopped else { return }
-        if now >= due { poll() } else { messageSender.host.schedule(after: due - now) }
+        writeLane.advance(now: now)
+        guard let dueAt = nextPollAt, !isStopped else { return }
+        if now >= dueAt { poll() } else { messageSender.host.schedule(after: dueAt - now) }
     }
 
     /// Stops polling, and fails the blocked commands. Call this repeatedly until `isIdle` is true.
     package func stop() {
         isStopped = true
-        blocked.failWaiting()
+        blockedCommands.failWaiting()
     }
 
     private func enqueue(
@@ -185,16 +190,16 @@ package final class DatabaseClient {
         let submission = Submission(
             requests, from: client, deadline: deadline, finalDeadline: deadline + (isWrite ? 0 : Self.extraReadTimeout),
             completion: completion)
-        if isWrite { barrier.add(submission) } else { reads.add(submission) }
+        if isWrite { barrier.add(submission) } else { readLane.add(submission) }
         return submission
     }
 
     // MARK: Events
 
     private func poll() {
-        nextPoll = nil
+        nextPollAt = nil
         let poll = Poll(
-            session: session, received: receivedEvents, address: messageSender.settings.address,
+            session: session, receivedEventCount: receivedEventCount, address: messageSender.settings.address,
             resumesAfter: resumesAfter)
         messageSender.send(.poll(poll), timeout: 4 * Listeners.pollMilliseconds) { [self] reply in
             defer {
@@ -202,45 +207,45 @@ package final class DatabaseClient {
                 onPoll()
             }
             guard case .response(let bytes) = reply, let pollReply = try? PollReply(decoding: bytes) else {
-                nextPoll = messageSender.host.now + Self.pollRetryDelay
+                nextPollAt = messageSender.host.now + Self.pollRetryDelay
                 // `.overloaded` comes from a live leader that is busy with a long request, so keep the list of
                 // listeners.
-                if reply != .refused(.overloaded) { listeners = [] }
+                if reply != .rejected(.overloaded) { listeners = [] }
                 return
             }
-            (nextPoll, listeners) = (0, pollReply.listeners)
+            (nextPollAt, listeners) = (0, pollReply.listeners)
             receive(pollReply)
         }
     }
 
     private func receive(_ pollReply: PollReply) {
-        var reportedEnd: LeadershipEnd?
+        var reportedEnd: EndedLeadership?
         if pollReply.session != session {
-            earlierSessions = earlierSessions.suffix(Self.rememberedSessions - 1) + [(session, receivedEvents)]
+            earlierSessions = earlierSessions.suffix(Self.maximumEarlierSessions - 1) + [(session, receivedEventCount)]
             session = pollReply.session
-            receivedEvents = earlierSessions.last { $0.id == pollReply.session }?.receivedEvents ?? 0
-            blocked.begin(session: session)
+            receivedEventCount = earlierSessions.last { $0.id == pollReply.session }?.receivedEvents ?? 0
+            blockedCommands.begin(session: session)
             // Unless it was resumed, the new session has collected no events so far, and the previous session may have
             // ended with undelivered events.
             if !pollReply.isResumed { subscriptions.disconnectEventSubscribers(of: subscriptions.topics) }
             reportedEnd = resumesAfter
             // Announce only the current topics, whose number the quotas limit. Earlier unsubscribes need no
             // announcement, because a new session starts without subscribers.
-            (unannounced, unannouncedBytes) = (Set(subscriptions.topics), 0)
+            (unannouncedTopics, unannouncedBytes) = (Set(subscriptions.topics), 0)
         }
         let bytes: Int = exchange(&unannouncedBytes, with: 0)
         retriedBytes += bytes
-        announce(Array(exchange(&unannounced, with: []))) { [self, reportedEnd] in
+        announce(Array(exchange(&unannouncedTopics, with: []))) { [self, reportedEnd] in
             retriedBytes -= bytes
             if resumesAfter == reportedEnd { resumesAfter = nil }
         }
-        if let end = pollReply.end { resumesAfter = end }
-        let known = Int(clamping: receivedEvents - min(receivedEvents, pollReply.offset))
-        receivedEvents = max(receivedEvents, pollReply.offset + UInt64(pollReply.events.count))
-        for event in pollReply.events.dropFirst(known) {
+        if let end = pollReply.leadershipEnd { resumesAfter = end }
+        let duplicateCount = Int(clamping: receivedEventCount - min(receivedEventCount, pollReply.offset))
+        receivedEventCount = max(receivedEventCount, pollReply.offset + UInt64(pollReply.events.count))
+        for event in pollReply.events.dropFirst(duplicateCount) {
             switch event {
             case .gap: subscriptions.disconnectEventSubscribers(of: subscriptions.topics)
-            case .wake(let waiter): blocked.wake(waiter)
+            case .wake(let waiter): blockedCommands.wake(waiter)
             // A leader of an older release lets clients publish to Sentinel channels, so drop these messages.
             case .message(let channel, _) where SentinelChannel.contains(channel): break
             case .message(let channel, let message): subscriptions.deliver(message, channel: channel)

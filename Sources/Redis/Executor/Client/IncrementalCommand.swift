@@ -7,9 +7,9 @@ final class IncrementalCommand {
     private var request: Request
     private let enqueue: Enqueue
     private let completion: (Completion) -> Void
-    private var step: Submission?
+    private var currentStep: Submission?
     private var count = 0
-    private var elements = Bytes()
+    private var encodedElements = Bytes()
 
     init(_ request: Request, enqueue: @escaping Enqueue, completion: @escaping (Completion) -> Void) {
         self.request = request
@@ -17,18 +17,18 @@ final class IncrementalCommand {
         self.completion = completion
     }
 
-    func start() { step = enqueue([request], receive) }
-    func cancel() { step.take()?.cancel() }
+    func start() { currentStep = enqueue([request], receive) }
+    func cancel() { currentStep.take()?.cancel() }
 
     private func receive(_ result: Completion) {
-        step = nil
+        currentStep = nil
         guard case .responses(let responses) = result, case .partial(let count, let part, let next)? = responses.first
         else {
             return completion(result)
         }
         self.count += count
-        elements += part ?? []
-        guard elements.count <= CommandLimits.replyBytes else {
+        encodedElements += part ?? []
+        guard encodedElements.count <= CommandLimits.replyBytes else {
             let error = CommandError("the reply exceeds \(CommandLimits.replyBytes) bytes; use SCAN")
             return completion(.responses([.reply(error.reply.encoded(as: request.version))]))
         }
@@ -36,6 +36,6 @@ final class IncrementalCommand {
         guard next == nil else { return start() }
         var reply = Bytes()
         reply.appendHeader(part == nil ? ":" : "*", Int64(self.count))
-        completion(.responses([.reply(reply + elements)]))
+        completion(.responses([.reply(reply + encodedElements)]))
     }
 }

@@ -16,7 +16,7 @@ package final class KeyCensus {
 
     private static let costPerMillisecond: Int = 50
     /// The cost that may be spent in a burst, without a pause.
-    private static let burst: Int = 100_000
+    private static let burstCost: Int = 100_000
     /// The fixed cost of a step, for its round trip and its scans of empty databases.
     private static let stepCost: Int = 1_000
     /// The maximum cost of a count that is repeated for each INFO. The result of a more expensive count is cached. The
@@ -28,9 +28,9 @@ package final class KeyCensus {
 
     private let messageSender: MessageSender
     private let enqueue: Enqueue
-    private var finished: [KeyCount]?
-    private var finishedCost: Int = 0
-    private var current: (counts: [KeyCount], cost: Int, position: Bytes, isOutdated: Bool)?
+    private var lastCounts: [KeyCount]?
+    private var lastCost: Int = 0
+    private var countInProgress: (counts: [KeyCount], cost: Int, position: Bytes, isOutdated: Bool)?
     private var isStepRunning: Bool = false
     /// When the steps so far would have finished at the rate `costPerMillisecond`.
     private var virtualFinishTime: UInt64 = 0
@@ -44,38 +44,42 @@ package final class KeyCensus {
 
     /// The key counts of the numbered databases, from the last complete count. Until the first count completes, these
     /// are its partial results.
-    package var counts: [KeyCount] { finished ?? current?.counts ?? [] }
+    package var counts: [KeyCount] { lastCounts ?? countInProgress?.counts ?? [] }
 
     /// Starts a count, unless one is in progress or the last result is still cached.
     /// - Parameter completion: called when the count has finished, or earlier if the count may take long.
     package func refresh(completion: @escaping () -> Void = {}) {
         let now: UInt64 = messageSender.host.now
-        if current == nil, now >= cachedUntil, messageSender.host.level >= ClusterLevel.keyCensus {
-            current = (Array(repeating: KeyCount(), count: CommandLimits.databases), 0, CensusStep.start, false)
+        if countInProgress == nil, now >= cachedUntil, messageSender.host.clusterLevel >= ClusterLevel.keyCensus {
+            countInProgress = (
+                Array(repeating: KeyCount(), count: CommandLimits.databaseCount), 0, CensusStep.startPosition, false
+            )
         }
-        guard let current else { return completion() }
+        guard let countInProgress else { return completion() }
         messageSender.host.schedule(after: 0)
-        guard now >= nextStep, max(current.cost, finishedCost) <= Self.uncachedCostLimit else { return completion() }
+        guard now >= nextStepAt, max(countInProgress.cost, lastCost) <= Self.uncachedCostLimit else {
+            return completion()
+        }
         waiters.append((now + Self.refreshTimeout, completion))
     }
 
     /// Makes the next `refresh` count again, however large the database was.
     package func invalidate() {
-        (cachedUntil, finishedCost) = (0, 0)
-        current?.isOutdated = true
+        (cachedUntil, lastCost) = (0, 0)
+        countInProgress?.isOutdated = true
     }
 
-    private var nextStep: UInt64 {
-        virtualFinishTime - min(virtualFinishTime, UInt64(Self.burst / Self.costPerMillisecond))
+    private var nextStepAt: UInt64 {
+        virtualFinishTime - min(virtualFinishTime, UInt64(Self.burstCost / Self.costPerMillisecond))
     }
 
     /// Resumes overdue waiters, and starts the next step when it is due. While a step runs, this method sets no timer,
     /// because the `Lane` that sends the step does.
     func advance(now: UInt64) {
-        guard let position = current?.position else { return }
-        resume(waiters.prefix { now >= $0.until || now < nextStep }.count)
+        guard let position = countInProgress?.position else { return }
+        resumeWaiters(waiters.prefix { now >= $0.until || now < nextStepAt }.count)
         guard !isStepRunning else { return }
-        guard now >= nextStep else { return messageSender.host.schedule(after: nextStep - now) }
+        guard now >= nextStepAt else { return messageSender.host.schedule(after: nextStepAt - now) }
         guard let call = try? Request.Call([Array("dbsize".utf8)]) else { return }
         var request: Request = Request(.call(call), isWritePermitted: false)
         request.resumePosition = position
@@ -85,8 +89,8 @@ package final class KeyCensus {
 
     /// Abandons the count in progress.
     func stop() {
-        current = nil
-        resume(waiters.count)
+        countInProgress = nil
+        resumeWaiters(waiters.count)
     }
 
     private func receive(_ completion: Completion) {
@@ -99,23 +103,23 @@ package final class KeyCensus {
         (isStepRunning, virtualFinishTime) = (
             false, max(virtualFinishTime, now) + UInt64(cost / Self.costPerMillisecond)
         )
-        guard var count = current, let step else { return stop() }
+        guard var count = countInProgress, let step else { return stop() }
         for index in count.counts.indices { count.counts[index].add(step.counts[index]) }
         count.cost += cost
-        if let next = step.next {
+        if let next = step.nextPosition {
             count.position = next
-            current = count
+            countInProgress = count
             return
         }
-        (finished, finishedCost) = (count.counts, count.isOutdated ? 0 : count.cost)
+        (lastCounts, lastCost) = (count.counts, count.isOutdated ? 0 : count.cost)
         cachedUntil =
-            now + UInt64(max(finishedCost - Self.uncachedCostLimit, 0) * Self.cacheFactor / Self.costPerMillisecond)
+            now + UInt64(max(lastCost - Self.uncachedCostLimit, 0) * Self.cacheFactor / Self.costPerMillisecond)
         stop()
     }
 
-    private func resume(_ count: Int) {
-        let due: [() -> Void] = waiters.prefix(count).map(\.resume)
+    private func resumeWaiters(_ count: Int) {
+        let callbacks: [() -> Void] = waiters.prefix(count).map(\.resume)
         waiters.removeFirst(count)
-        for resume in due { resume() }
+        for resume in callbacks { resume() }
     }
 }

@@ -13,7 +13,8 @@ final class Lane {
         var mode: Batch.Mode
         /// The number of attempts that timed out. Each of them increases the next attempt's timeout. Other failures do
         /// not, because a lost response stalls the lane for the whole timeout.
-        var timeouts: UInt64 = 0
+        var timeoutCount: UInt64 = 0
+        /// Whether an attempt has been sent and awaits its reply.
         var isOutstanding = false
         /// Whether an attempt has ended with an unknown outcome.
         var mayBeApplied = false
@@ -29,7 +30,7 @@ final class Lane {
         var hasLostLeader = false
         /// When the batch should have arrived at the slowest expected transfer rate. Until then, its size may explain
         /// the lack of a response.
-        var transferEnd: UInt64 = 0
+        var transferEndsAt: UInt64 = 0
     }
 
     /// The base timeout of an attempt, in milliseconds. Most failures are reported sooner, by a closed link or a new
@@ -53,13 +54,13 @@ final class Lane {
     private var timeoutPolicy: LaneTimeouts
     private var inFlightBatch: InFlightBatch?
     private var attempt = Attempt()
-    private var lastNumber: UInt64 = 0
+    private var lastBatchNumber: UInt64 = 0
     /// Whether an abandoned batch may still be in flight. That batch must not take effect after a later batch.
     private var hasAbandonedBatch = false
     private var pausedUntil: UInt64 = 0
-    private var checkedAt: UInt64 = 0
-    private(set) var batches: UInt64 = 0
-    private(set) var resends: UInt64 = 0
+    private var deadlinesCheckedAt: UInt64 = 0
+    private(set) var batchCount: UInt64 = 0
+    private(set) var resendCount: UInt64 = 0
 
     init(_ messageSender: MessageSender, isForWrites: Bool) {
         self.messageSender = messageSender
@@ -81,8 +82,8 @@ final class Lane {
 
     func advance(now: UInt64) {
         guard !isIdle else { return }
-        if now >= checkedAt + Self.retryDelay { expire(now: now) }
-        if inFlightBatch == nil, case let delay = queue.delay(now: now), delay > 0 {
+        if now >= deadlinesCheckedAt + Self.retryDelay { failOverdueSubmissions(now: now) }
+        if inFlightBatch == nil, case let delay = queue.lingerDelay(now: now), delay > 0 {
             return messageSender.host.schedule(after: delay)
         }
         if now >= pausedUntil {
@@ -95,64 +96,65 @@ final class Lane {
         messageSender.host.schedule(after: Self.retryDelay)
     }
 
-    private func expire(now: UInt64) {
-        checkedAt = now
+    private func failOverdueSubmissions(now: UInt64) {
+        deadlinesCheckedAt = now
         if let oldest = inFlightBatch?.submissions.first ?? queue.first {
             progress.probeIfNeeded(oldest.deadline, now: now)
         }
-        let transferEnd: UInt64 =
-            inFlightBatch?.isOutstanding == true && timeoutPolicy.waitsForTransfer ? attempt.transferEnd : 0
-        let overdue = queue.take { [timeoutPolicy, progress] in
-            now + timeoutPolicy.margin
-                >= progress.extending(timeoutPolicy.deadline(of: $0, now: now), transferEnd: transferEnd)
+        let transferEndsAt: UInt64 =
+            inFlightBatch?.isOutstanding == true && timeoutPolicy.waitsForTransfer ? attempt.transferEndsAt : 0
+        let overdue = queue.takeOverdue { [timeoutPolicy, progress] in
+            now + timeoutPolicy.deadlineMargin
+                >= progress.extendedDeadline(timeoutPolicy.deadline(of: $0, now: now), transferEndsAt: transferEndsAt)
         }
         for submission in overdue { submission.finish(.failed(.unavailable)) }
         guard let current = inFlightBatch else { return }
         for submission in current.submissions
-        where now >= progress.extending(submission.finalDeadline, transferEnd: transferEnd) {
+        where now >= progress.extendedDeadline(submission.finalDeadline, transferEndsAt: transferEndsAt) {
             submission.finish(.failed(isForWrites ? .uncertain : .unavailable))
         }
-        guard !current.submissions.contains(where: \.isOpen) else { return }
+        guard !current.submissions.contains(where: \.isAwaitingResult) else { return }
         if !current.isOutstanding {
             hasAbandonedBatch = isForWrites
             inFlightBatch = nil
         } else if !isForWrites, !current.submissions.isEmpty, now >= attempt.startedAt + Self.cancelDelay {
             // The executor cancels a read when the next batch arrives, even an empty one.
             attempt.id += 1
-            inFlightBatch = makeBatch() ?? inFlightBatch(of: [])
+            inFlightBatch = makeBatch() ?? numberBatch(of: [])
         }
     }
 
     private func makeBatch() -> InFlightBatch? {
         let submissions = queue.takeBatch()
-        return submissions.isEmpty ? nil : inFlightBatch(of: submissions)
+        return submissions.isEmpty ? nil : numberBatch(of: submissions)
     }
 
-    private func inFlightBatch(of submissions: [Submission]) -> InFlightBatch {
-        lastNumber += 1
-        batches += 1
+    private func numberBatch(of submissions: [Submission]) -> InFlightBatch {
+        lastBatchNumber += 1
+        batchCount += 1
         for submission in submissions { submission.isSent = true }
         let mode: Batch.Mode = isForWrites ? hasAbandonedBatch ? .fencing : .writes : .reads
-        return InFlightBatch(submissions: submissions, number: lastNumber, sentAt: messageSender.host.wall, mode: mode)
+        return InFlightBatch(
+            submissions: submissions, number: lastBatchNumber, sentAt: messageSender.host.wallMilliseconds, mode: mode)
     }
 
     private func send() {
         guard var current = inFlightBatch else { return }
         current.isOutstanding = true
         inFlightBatch = current
-        let requests = current.submissions.flatMap { $0.requests(atLevel: messageSender.host.level) }
+        let requests = current.submissions.flatMap { $0.requests(atLevel: messageSender.host.clusterLevel) }
         let batch = Batch(
             mode: current.mode, number: current.number, sentAt: current.sentAt,
-            valueBytes: messageSender.settings.valueBytes,
+            maximumValueBytes: messageSender.settings.maximumValueBytes,
             requests: requests)
-        let transfer = UInt64(requests.reduce(0) { $0 + $1.bytes } / Operation.slowestBytesPerMillisecond)
+        let transferMilliseconds = UInt64(requests.reduce(0) { $0 + $1.bytes } / Operation.minimumBytesPerMillisecond)
         let (timeout, startedAt) = (
-            Self.attemptTimeout * min(current.timeouts + 1, 6) + transfer, messageSender.host.now
+            Self.attemptTimeout * min(current.timeoutCount + 1, 6) + transferMilliseconds, messageSender.host.now
         )
-        attempt = Attempt(id: attempt.id + 1, startedAt: startedAt, transferEnd: startedAt + transfer)
+        attempt = Attempt(id: attempt.id + 1, startedAt: startedAt, transferEndsAt: startedAt + transferMilliseconds)
         messageSender.send(.batch(batch), timeout: timeout) { [self, id = attempt.id] in
             guard id == attempt.id else { return }
-            if messageSender.host.now >= startedAt + timeout { inFlightBatch?.timeouts += 1 }
+            if messageSender.host.now >= startedAt + timeout { inFlightBatch?.timeoutCount += 1 }
             receive($0)
         }
     }
@@ -161,42 +163,42 @@ final class Lane {
     /// message with `.failed`, even while its worker thread is busy.
     private func ping() {
         attempt.hasPinged = true
-        guard inFlightBatch?.submissions.allSatisfy(\.isPlain) == false else { return }
+        guard inFlightBatch?.submissions.allSatisfy(\.isSmallAndSimple) == false else { return }
         messageSender.host.call([], timeout: Self.attemptTimeout) { [self, id = attempt.id] in
-            if id == attempt.id, $0 == .refused(.failed) { attempt.isStuck = true }
+            if id == attempt.id, $0 == .rejected(.failed) { attempt.isStuck = true }
         }
     }
 
     private func receive(_ reply: ApplicationReply) {
         guard let current = inFlightBatch.take() else { return }
         defer { messageSender.host.schedule(after: 0) }
-        let took = messageSender.host.now - attempt.startedAt
-        timeoutPolicy.note(reply, took: took, now: messageSender.host.now)
+        let elapsed = messageSender.host.now - attempt.startedAt
+        timeoutPolicy.noteReply(reply, elapsed: elapsed, now: messageSender.host.now)
         switch reply {
         case .response(let bytes):
-            guard let responses = try? Response.list(from: bytes) else { return retryUnknown(current) }
-            if current.mode.needsRecord { hasAbandonedBatch = false }
+            guard let responses = try? Response.list(from: bytes) else { return resendAfterUnknownOutcome(current) }
+            if current.mode.alwaysWritesDeduplicationRecord { hasAbandonedBatch = false }
             deliver(responses[...], to: current.submissions)
         case .unknown:
-            if attempt.hasLostLeader { suspect(current.submissions) }
-            retryUnknown(current)
-        case .refused(.full) where current.mayBeApplied:
+            if attempt.hasLostLeader { recordLeaderLoss(current.submissions) }
+            resendAfterUnknownOutcome(current)
+        case .rejected(.full) where current.mayBeApplied:
             // The leader runs each resend before rejecting it. To a probe, that looks like progress, but it must not
             // extend the deadline.
             let isOverdue: Bool = current.submissions.allSatisfy { messageSender.host.now >= $0.finalDeadline }
-            if isOverdue { abandon(current) } else { retryUnknown(current, after: Self.fullDiskDelay) }
-        case .refused where current.mayBeApplied, .unsupported where current.mayBeApplied:
-            retryUnknown(current)
-        case .refused(.full) where current.mode == .writes || current.mode == .fencing:
+            if isOverdue { abandon(current) } else { resendAfterUnknownOutcome(current, after: Self.fullDiskDelay) }
+        case .rejected where current.mayBeApplied, .unsupported where current.mayBeApplied:
+            resendAfterUnknownOutcome(current)
+        case .rejected(.full) where current.mode == .writes || current.mode == .fencing:
             inFlightBatch = InFlightBatch(
                 submissions: current.submissions, number: current.number, sentAt: current.sentAt, mode: .deletes)
-        case .refused(.full):
+        case .rejected(.full):
             for submission in current.submissions { submission.finish(.failed(.diskFull)) }
         case .unsupported:
             for submission in current.submissions { submission.finish(.failed(.unsupported)) }
-        case .refused:
+        case .rejected:
             queue.requeue(current.submissions)
-            pausedUntil = messageSender.host.now + max(Self.retryDelay, timeoutPolicy.backoff(after: took))
+            pausedUntil = messageSender.host.now + max(Self.retryDelay, timeoutPolicy.backoff(after: elapsed))
         }
     }
 
@@ -205,12 +207,14 @@ final class Lane {
     ///
     /// A suspected write stays in its batch as an empty placeholder. The resent batch then returns the write's response
     /// if the write was applied, and otherwise ensures that it never will be.
-    private func suspect(_ submissions: [Submission]) {
+    private func recordLeaderLoss(_ submissions: [Submission]) {
         let wasCommitting: Bool = progress.committingAt.map { $0 > attempt.startedAt } ?? false
         for submission in submissions {
             // From this cluster level on, the next leader limits the memory of the resent request.
-            let isBulk: Bool = messageSender.host.level >= ClusterLevel.cautiousResends && submission.isBulk
-            submission.noteLostLeader(wasStuck: attempt.isStuck && !isBulk, wasCommitting: wasCommitting)
+            let isDelayExplainedBySize: Bool =
+                messageSender.host.clusterLevel >= ClusterLevel.memoryLimitedResends && submission.hasOnlySimpleCommands
+            submission.noteLostLeader(
+                wasStuck: attempt.isStuck && !isDelayExplainedBySize, wasCommitting: wasCommitting)
             if submission.isSuspected, !isForWrites { submission.finish(.failed(.suspected)) }
         }
     }
@@ -220,36 +224,38 @@ final class Lane {
         for submission in current.submissions { submission.finish(.failed(isForWrites ? .uncertain : .unavailable)) }
     }
 
-    private func retryUnknown(_ current: InFlightBatch, after backoff: UInt64 = retryDelay) {
+    private func resendAfterUnknownOutcome(_ current: InFlightBatch, after backoff: UInt64 = retryDelay) {
         guard current.mode != .deletes else { return abandon(current) }
         var next = current
         (next.isOutstanding, next.mayBeApplied) = (false, true)
-        if isForWrites { next.mode = .repeated }
+        if isForWrites { next.mode = .resent }
         inFlightBatch = next
-        resends += 1
+        resendCount += 1
         pausedUntil = messageSender.host.now + backoff
     }
 
     private func deliver(_ responses: ArraySlice<Response>, to submissions: [Submission]) {
-        var (rest, reached) = (responses, 0)
+        var (remaining, respondedCount) = (responses, 0)
         var results: [[Response]] = []
-        while reached < submissions.count, !rest.isEmpty {
-            results.append(Array(rest.prefix(submissions[reached].requests.count)))
-            rest = rest.dropFirst(submissions[reached].requests.count)
-            reached += 1
+        while respondedCount < submissions.count, !remaining.isEmpty {
+            results.append(Array(remaining.prefix(submissions[respondedCount].requests.count)))
+            remaining = remaining.dropFirst(submissions[respondedCount].requests.count)
+            respondedCount += 1
         }
-        queue.requeue(submissions[reached...].filter { !$0.isSuspected })
+        queue.requeue(submissions[respondedCount...].filter { !$0.isSuspected })
         // If the batch was cut short, the last request that ran is the one that filled the executor's group commit.
         let wasSlow = messageSender.host.now >= attempt.startedAt + Self.slowBatchMilliseconds
-        if reached > 0, wasSlow || reached < submissions.count {
-            queue.noteHeavy(submissions[reached - 1].client, wasSlow: wasSlow)
+        if respondedCount > 0, wasSlow || respondedCount < submissions.count {
+            queue.noteHeavyClient(submissions[respondedCount - 1].client, wasSlow: wasSlow)
         }
-        if isForWrites { queue.noteWrites(responded: reached, responses: responses.count, now: messageSender.host.now) }
+        if isForWrites {
+            queue.noteWriteBatch(submissions: respondedCount, responses: responses.count, now: messageSender.host.now)
+        }
         for (submission, result) in zip(submissions, results) {
-            let isBlank = submission.isSuspected && result.first == .reply([])
-            submission.finish(isBlank ? .failed(.suspected) : .responses(result))
+            let isPlaceholderResponse = submission.isSuspected && result.first == .reply([])
+            submission.finish(isPlaceholderResponse ? .failed(.suspected) : .responses(result))
         }
-        for submission in submissions[reached...] where submission.isSuspected {
+        for submission in submissions[respondedCount...] where submission.isSuspected {
             submission.finish(.failed(.suspected))
         }
     }

@@ -10,7 +10,7 @@ struct LaneTimeouts {
     /// The time that a write needs for another attempt while the leader is overloaded; 0 if it is not overloaded. A
     /// queued write fails this long before its deadline. Otherwise it would probably be in flight at the deadline, and
     /// end with an unknown outcome instead of a rejection.
-    private(set) var margin: UInt64 = 0
+    private(set) var deadlineMargin: UInt64 = 0
 
     init(timeout: UInt64, isForWrites: Bool) {
         self.timeout = timeout
@@ -21,9 +21,9 @@ struct LaneTimeouts {
     /// response, because otherwise the message's size does not explain the delay.
     var waitsForTransfer: Bool { failingSince == nil }
 
-    mutating func note(_ reply: ApplicationReply, took: UInt64, now: UInt64) {
-        let isOverloaded = isForWrites && reply == .refused(.overloaded)
-        margin = isOverloaded ? min(max(margin, 3 * took, timeout / 8), timeout / 2) : 0
+    mutating func noteReply(_ reply: ApplicationReply, elapsed: UInt64, now: UInt64) {
+        let isOverloaded = isForWrites && reply == .rejected(.overloaded)
+        deadlineMargin = isOverloaded ? min(max(deadlineMargin, 3 * elapsed, timeout / 8), timeout / 2) : 0
         if case .response = reply { failingSince = nil } else { failingSince = failingSince ?? now }
     }
 
@@ -34,5 +34,5 @@ struct LaneTimeouts {
 
     /// Returns the delay after a rejected attempt of the given duration. An overloaded leader runs a batch before
     /// rejecting it, so an immediate resend would take CPU time from the flush that the leader is waiting for.
-    func backoff(after took: UInt64) -> UInt64 { min(took, margin / 4) }
+    func backoff(after elapsed: UInt64) -> UInt64 { min(elapsed, deadlineMargin / 4) }
 }

@@ -12,33 +12,33 @@ final class LeaderProgress {
     private let messageSender: MessageSender
     private var extendedUntil: UInt64 = 0
     /// When the next probe may be sent; `nil` while a probe is outstanding.
-    private var nextProbe: UInt64? = 0
+    private var nextProbeAt: UInt64? = 0
 
     init(_ messageSender: MessageSender) { self.messageSender = messageSender }
 
     /// Returns the deadline, extended while the executor or a transfer is making progress.
-    /// - Parameter transferEnd: when a large message is expected to have arrived.
-    func extending(_ deadline: UInt64, transferEnd: UInt64 = 0) -> UInt64 {
-        let uploadEnd: UInt64 = messageSender.uploadedAt.map { $0 + 2 * messageSender.settings.timeout } ?? 0
-        return max(deadline, min(max(extendedUntil, transferEnd, uploadEnd), deadline + Self.maximumExtension))
+    /// - Parameter transferEndsAt: when a large message is expected to have arrived.
+    func extendedDeadline(_ deadline: UInt64, transferEndsAt: UInt64 = 0) -> UInt64 {
+        let uploadEnd: UInt64 = messageSender.partAcceptedAt.map { $0 + 2 * messageSender.settings.timeout } ?? 0
+        return max(deadline, min(max(extendedUntil, transferEndsAt, uploadEnd), deadline + Self.maximumExtension))
     }
 
     /// Sends a probe if a request with this deadline has used a quarter of its timeout.
     func probeIfNeeded(_ deadline: UInt64, now: UInt64) {
         let timeout: UInt64 = messageSender.settings.timeout
-        guard now + timeout * 3 / 4 >= deadline, let due = nextProbe, now >= due,
-            messageSender.host.level >= ClusterLevel.largeCommits
+        guard now + timeout * 3 / 4 >= deadline, let dueAt = nextProbeAt, now >= dueAt,
+            messageSender.host.clusterLevel >= ClusterLevel.largeCommits
         else { return }
-        nextProbe = nil
+        nextProbeAt = nil
         messageSender.send(.probe, timeout: timeout) { [self] reply in
             let now: UInt64 = messageSender.host.now
-            nextProbe = now + timeout / 8
+            nextProbeAt = now + timeout / 8
             guard case .response(let bytes) = reply, let activity = bytes.first.flatMap(Activity.init),
                 activity != .ordinary
             else { return }
             // Twice the timeout leaves one full timeout for the reply, or for a failover.
             extendedUntil = now + 2 * timeout
-            if activity == .committing { committingAt = now }
+            if activity == .committingWriteSet { committingAt = now }
         }
     }
 }

@@ -10,7 +10,7 @@ final class MessageSender {
     /// executor eventually wakes such a command, and the listener then cancels it again.
     var cancelledWaiters: [UInt64] = []
     /// When the leader last accepted a part of a long message.
-    private(set) var uploadedAt: UInt64?
+    private(set) var partAcceptedAt: UInt64?
     private var lastUploadID: UInt64 = 0
 
     init(host: any ClientHost, settings: DatabaseClient.Settings) {
@@ -20,31 +20,31 @@ final class MessageSender {
 
     func send(_ body: ListenerMessage.Body, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void) {
         let message: Bytes = encode(body, cancelling: exchange(&cancelledWaiters, with: []))
-        guard message.count > settings.undividedBytes, case .batch(let batch) = body else {
+        guard message.count > settings.maximumUndividedBytes, case .batch(let batch) = body else {
             return host.call(message, timeout: timeout, completion: completion)
         }
-        guard host.level >= ClusterLevel.largeCommits else { return completion(.unsupported) }
+        guard host.clusterLevel >= ClusterLevel.largeCommits else { return completion(.unsupported) }
         lastUploadID += 1
         let first: MessagePart = MessagePart(
-            upload: lastUploadID, isRead: batch.mode == .reads, index: 0, isLast: false, bytes: [])
+            uploadID: lastUploadID, isRead: batch.mode == .reads, index: 0, isLast: false, bytes: [])
         send(message[...], from: first, timeout: timeout, completion: completion)
     }
 
     private func send(
-        _ rest: ArraySlice<UInt8>, from next: MessagePart, timeout: UInt64,
+        _ remaining: ArraySlice<UInt8>, from next: MessagePart, timeout: UInt64,
         completion: @escaping (ApplicationReply) -> Void
     ) {
         var part: MessagePart = next
-        part.bytes = Bytes(rest.prefix(min(MessagePart.maximumBytes, settings.undividedBytes)))
-        part.isLast = part.bytes.count == rest.count
+        part.bytes = Bytes(remaining.prefix(min(MessagePart.maximumBytes, settings.maximumUndividedBytes)))
+        part.isLast = part.bytes.count == remaining.count
         let message: Bytes = encode(.part(part), cancelling: [])
         guard !part.isLast else { return host.call(message, timeout: timeout, completion: completion) }
         host.call(message, timeout: timeout) { [self] reply in
             // An unknown outcome counts as a rejection here, because the message has no effect without its last part.
-            guard case .response = reply else { return completion(reply == .unknown ? .refused(.timeout) : reply) }
-            uploadedAt = host.now
+            guard case .response = reply else { return completion(reply == .unknown ? .rejected(.timeout) : reply) }
+            partAcceptedAt = host.now
             part.index += 1
-            send(rest.dropFirst(part.bytes.count), from: part, timeout: timeout, completion: completion)
+            send(remaining.dropFirst(part.bytes.count), from: part, timeout: timeout, completion: completion)
         }
     }
 

@@ -15,20 +15,20 @@ package struct ClientIdentity: Hashable, Sendable {
 extension ClusterLevel {
     /// The first level at which a resent batch marks the requests that were in flight when a leader failed, so that the
     /// next leader limits their memory.
-    static let cautiousResends: Int = 9
+    static let memoryLimitedResends: Int = 9
 }
 
 /// A sequence of one client's requests, which run in order, together with their deadlines and completion.
 final class Submission {
     /// Common commands whose work is bounded by the size of their arguments and of one value per argument.
-    private static let plainCommands: Set<String> = [
+    private static let simpleCommands: Set<String> = [
         "append", "blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin", "decr", "decrby", "del", "exists",
         "expire", "expireat", "get", "getdel", "getex", "getset", "hdel", "hexists", "hget", "hincrby", "hlen", "hmget",
         "hmset", "hset", "hsetnx", "incr", "incrby", "lindex", "llen", "lmove", "lpush", "mget", "mset", "persist",
         "pexpire", "pexpireat", "psetex", "pttl", "publish", "rpoplpush", "rpush", "sadd", "scard", "set", "setex",
         "setnx", "sismember", "srem", "strlen", "ttl", "type", "unlink", "zadd", "zcard", "zincrby", "zrem", "zscore",
     ]
-    private static let plainArguments = 64
+    private static let maximumSimpleArguments = 64
 
     private(set) var requests: [Request]
     let client: ClientIdentity
@@ -39,7 +39,7 @@ final class Submission {
     var isSent: Bool = false
     /// Whether the submission may have caused a leader to fail. If so, it must not run again.
     private(set) var isSuspected = false
-    private var lostLeaders = 0
+    private var lostLeaderCount = 0
     private var hasIgnoredLeaderLoss: Bool = false
     private var completion: ((Completion) -> Void)?
 
@@ -54,16 +54,16 @@ final class Submission {
         self.completion = completion
     }
 
-    var isOpen: Bool { completion != nil }
+    var isAwaitingResult: Bool { completion != nil }
 
     /// Whether the submission has only simple commands with few arguments, so that it is unlikely to be the cause of a
     /// leader's failure.
-    var isPlain: Bool {
+    var isSmallAndSimple: Bool {
         requests.allSatisfy { request in
             let calls = request.calls
-            return calls.reduce(0) { $0 + $1.arguments.count } <= Self.plainArguments
+            return calls.reduce(0) { $0 + $1.arguments.count } <= Self.maximumSimpleArguments
                 && calls.allSatisfy { call in
-                    Self.plainCommands.contains(call.command.name)
+                    Self.simpleCommands.contains(call.command.name)
                         || call.arguments.count == 2 && ["lpop", "rpop"].contains(call.command.name)
                 }
         }
@@ -71,17 +71,17 @@ final class Submission {
 
     /// Whether the submission has only simple commands, of any size. A long wait is then explained by its size, rather
     /// than by a command that may have hung the leader.
-    var isBulk: Bool {
-        requests.allSatisfy { $0.calls.allSatisfy { Self.plainCommands.contains($0.command.name) } }
+    var hasOnlySimpleCommands: Bool {
+        requests.allSatisfy { $0.calls.allSatisfy { Self.simpleCommands.contains($0.command.name) } }
     }
 
     /// The requests to send in the next attempt. The requests of a finished, cancelled or suspected submission are
     /// replaced with empty placeholders.
     func requests(atLevel level: @autoclosure () -> Int) -> [Request] {
-        guard isOpen, !isSuspected else { return requests.map { _ in Request(.responded([])) } }
-        guard lostLeaders > 0, level() >= ClusterLevel.cautiousResends else { return requests }
+        guard isAwaitingResult, !isSuspected else { return requests.map { _ in Request(.responded([])) } }
+        guard lostLeaderCount > 0, level() >= ClusterLevel.memoryLimitedResends else { return requests }
         var marked = requests
-        for index in marked.indices { marked[index].hasLostLeader = true }
+        for index in marked.indices { marked[index].wasInFlightAtLeaderFailure = true }
         return marked
     }
 
@@ -101,7 +101,7 @@ final class Submission {
     ///   no command was running, so the first such failure does not count against the submission.
     func noteLostLeader(wasStuck: Bool, wasCommitting: Bool) {
         if wasCommitting, !exchange(&hasIgnoredLeaderLoss, with: true) { return }
-        lostLeaders += 1
-        isSuspected = isSuspected || lostLeaders >= (isPlain ? 3 : wasStuck && !wasCommitting ? 1 : 2)
+        lostLeaderCount += 1
+        isSuspected = isSuspected || lostLeaderCount >= (isSmallAndSimple ? 3 : wasStuck && !wasCommitting ? 1 : 2)
     }
 }

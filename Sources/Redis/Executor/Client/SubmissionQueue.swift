@@ -1,7 +1,7 @@
 /// The submissions that wait for a lane, and the rules by which they form batches. Times are in milliseconds.
 struct SubmissionQueue {
-    private static let batchRequests = 1_000
-    private static let batchBytes = 1 << 20
+    private static let maximumBatchRequests = 1_000
+    private static let maximumBatchBytes = 1 << 20
     /// The batch sizes after which the next batch waits briefly for more submissions. Clients that have just received a
     /// reply usually send again, and the disk syncs of a small group commit cost more than its commands.
     private static let lingerBatchSizes = 8...128
@@ -22,23 +22,25 @@ struct SubmissionQueue {
     mutating func requeue(_ pending: [Submission]) { submissions.insert(contentsOf: pending, at: 0) }
 
     /// Removes and returns the overdue submissions. Also drops cancelled submissions.
-    mutating func take(where isOverdue: (Submission) -> Bool) -> [Submission] {
+    mutating func takeOverdue(where isOverdue: (Submission) -> Bool) -> [Submission] {
         let overdue = submissions.filter(isOverdue)
-        submissions.removeAll { isOverdue($0) || !$0.isOpen }
+        submissions.removeAll { isOverdue($0) || !$0.isAwaitingResult }
         return overdue
     }
 
     /// How long the next batch still waits for more submissions.
-    func delay(now: UInt64) -> UInt64 { submissions.count < linger.count ? max(linger.until, now) - now : 0 }
+    func lingerDelay(now: UInt64) -> UInt64 { submissions.count < linger.count ? max(linger.until, now) - now : 0 }
 
-    mutating func noteWrites(responded count: Int, responses: Int, now: UInt64) {
+    /// Records a completed batch of writes. If its size is in `lingerBatchSizes`, the next batch waits briefly for
+    /// those clients to send again.
+    mutating func noteWriteBatch(submissions count: Int, responses: Int, now: UInt64) {
         guard Self.lingerBatchSizes.contains(count), responses <= Self.lingerBatchSizes.upperBound else { return }
         linger = ((submissions.count + count) * 7 / 8, now + Self.lingerMilliseconds)
     }
 
     /// Records the client whose request filled the last batch or made it slow. That client will wait behind the other
     /// clients.
-    mutating func noteHeavy(_ client: ClientIdentity, wasSlow: Bool) { heavyClient = (client, wasSlow) }
+    mutating func noteHeavyClient(_ client: ClientIdentity, wasSlow: Bool) { heavyClient = (client, wasSlow) }
 
     mutating func takeBatch() -> [Submission] {
         var (count, requests, bytes) = (0, 0, 0)
@@ -46,10 +48,10 @@ struct SubmissionQueue {
         for submission in submissions[..<limit] {
             requests += submission.requests.count
             bytes += submission.requests.reduce(0) { $0 + $1.bytes }
-            guard count == 0 || requests <= Self.batchRequests && bytes <= Self.batchBytes else { break }
+            guard count == 0 || requests <= Self.maximumBatchRequests && bytes <= Self.maximumBatchBytes else { break }
             count += 1
         }
-        let batch = submissions[..<count].filter(\.isOpen)
+        let batch = submissions[..<count].filter(\.isAwaitingResult)
         submissions.removeFirst(count)
         return batch
     }

@@ -14,7 +14,8 @@ package final class SubscriptionQuota {
         /// deliveries.
         package var patternSubscriptions = Int.max
 
-        package static let standard = Limits()
+        /// The limits of the quota that all clients without a read-only token share.
+        package static let shared = Limits()
         package static let readOnly = Limits(wildcardBytes: 4 << 10, patternSubscriptions: 32_768)
     }
 
@@ -22,54 +23,55 @@ package final class SubscriptionQuota {
     /// them.
     package var abandonedBytes: Int = 0
     private let limits: Limits
-    private var subscribers: [Topic: Int] = [:]
-    private var used = Limits(topics: 0, patterns: 0, wildcardBytes: 0, patternSubscriptions: 0)
+    private var subscriberCounts: [Topic: Int] = [:]
+    private var usage = Limits(topics: 0, patterns: 0, wildcardBytes: 0, patternSubscriptions: 0)
 
     package init(_ limits: Limits) { self.limits = limits }
 
     /// Throws if adding these topics would exceed a limit. The client must not be subscribed to them yet.
     package func check(_ topics: some Sequence<Topic>) throws(CommandError) {
-        var (wanted, seen): (Limits, Set<Topic>) = (used, [])
+        var (projected, seen): (Limits, Set<Topic>) = (usage, [])
         for topic in topics where seen.insert(topic).inserted {
             let limit = topic.isPattern ? CommandLimits.patternBytes : CommandLimits.channelBytes
             guard topic.name.count <= limit else { throw CommandError("the name is longer than \(limit) bytes") }
-            wanted.count(topic, 1, isDistinct: subscribers[topic] == nil)
-            guard wanted.topics <= limits.topics, wanted.patterns <= limits.patterns else {
+            projected.adjust(topic, 1, isDistinct: subscriberCounts[topic] == nil)
+            guard projected.topics <= limits.topics, projected.patterns <= limits.patterns else {
                 throw CommandError(
                     "a listener supports at most \(limits.topics) channels and \(limits.patterns) patterns, counted separately for each read-only token"
                 )
             }
         }
-        guard wanted.wildcardBytes <= limits.wildcardBytes else {
+        guard projected.wildcardBytes <= limits.wildcardBytes else {
             throw CommandError(
                 "the patterns at this listener would have more than \(limits.wildcardBytes) bytes after their first *; use fewer or shorter patterns"
             )
         }
-        guard wanted.patternSubscriptions <= limits.patternSubscriptions else {
+        guard projected.patternSubscriptions <= limits.patternSubscriptions else {
             throw CommandError(
                 "a read-only token is limited to \(limits.patternSubscriptions) pattern subscriptions at a listener")
         }
     }
 
     package func add(_ topic: Topic) {
-        used.count(topic, 1, isDistinct: subscribers[topic] == nil)
-        subscribers[topic, default: 0] += 1
+        usage.adjust(topic, 1, isDistinct: subscriberCounts[topic] == nil)
+        subscriberCounts[topic, default: 0] += 1
     }
 
     package func remove(_ topic: Topic) {
-        guard let count = subscribers[topic] else { return }
-        used.count(topic, -1, isDistinct: count == 1)
-        subscribers[topic] = count == 1 ? nil : count - 1
+        guard let count = subscriberCounts[topic] else { return }
+        usage.adjust(topic, -1, isDistinct: count == 1)
+        subscriberCounts[topic] = count == 1 ? nil : count - 1
     }
 }
 
 extension Topic {
     /// The topic's approximate size in memory, including its entries in a listener's tables.
-    package var bytes: Int { name.count + 128 }
+    package var memoryBytes: Int { name.count + 128 }
 }
 
 extension SubscriptionQuota.Limits {
-    fileprivate mutating func count(_ topic: Topic, _ change: Int, isDistinct: Bool) {
+    /// Adds `change` to the usage. `isDistinct` means that the topic gains its first subscriber or loses its last.
+    fileprivate mutating func adjust(_ topic: Topic, _ change: Int, isDistinct: Bool) {
         if topic.isPattern { patternSubscriptions += change }
         guard isDistinct else { return }
         topics += change

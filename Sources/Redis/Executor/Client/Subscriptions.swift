@@ -12,7 +12,7 @@ package protocol Subscriber: AnyObject {
 
 /// The subscriptions of a listener's clients.
 package final class Subscriptions {
-    private let sharedQuota = SubscriptionQuota(.standard)
+    private let sharedQuota = SubscriptionQuota(.shared)
     private var readOnlyQuotas: [String: SubscriptionQuota] = [:]
     private var subscribers: [Topic: [ObjectIdentifier: any Subscriber]] = [:]
     private var patterns: [(name: Bytes, glob: Glob)] = []
@@ -47,9 +47,11 @@ package final class Subscriptions {
     }
 
     /// The request that reports the subscriber counts of these topics to the executor.
-    package func request(for topics: [Topic]) -> Request { Request(.subscribe(topics.map { ($0, clients(of: $0)) })) }
+    package func subscribeRequest(for topics: [Topic]) -> Request {
+        Request(.subscribe(topics.map { ($0, subscriberCount(of: $0)) }))
+    }
 
-    func clients(of topic: Topic) -> Int { subscribers[topic]?.count ?? 0 }
+    func subscriberCount(of topic: Topic) -> Int { subscribers[topic]?.count ?? 0 }
 
     var topics: [Topic] { Array(subscribers.keys) }
 

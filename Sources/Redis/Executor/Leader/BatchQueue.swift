@@ -11,20 +11,23 @@ struct PendingBatch {
         func callAsFunction(_ reply: ApplicationReply) { send(reply) }
     }
 
+    /// The ID of the listener that sent the batch.
     let sender: UInt64
     let batch: Batch
     let reply: Reply
     var conflicts = Conflicts()
     /// Whether a group commit filled up before it reached this batch.
     var isPostponed = false
-    private var fullRejections = 0
+    private var fullDiskRejections = 0
 
     var isRead: Bool { batch.mode == .reads }
     /// Whether the batch runs in full-disk mode. Its requests that add data then get an error, so that the disk can
     /// accept its other requests.
-    var isForFullDisk: Bool { batch.mode == .deletes || batch.mode.needsRecord && fullRejections > 0 }
+    var isForFullDisk: Bool {
+        batch.mode == .deletes || batch.mode.alwaysWritesDeduplicationRecord && fullDiskRejections > 0
+    }
     /// Whether only plain deletes may run, so that the batch's pops and trims get the full-disk error too.
-    var onlyDeletes: Bool { batch.mode == .deletes && fullRejections > 0 }
+    var onlyDeletes: Bool { batch.mode == .deletes && fullDiskRejections > 0 }
 
     init(sender: UInt64, batch: Batch, reply: Reply) {
         self.sender = sender
@@ -38,8 +41,9 @@ struct PendingBatch {
     /// - Parameter hasRemovals: whether the rejected group commit had removals, such as pops and trims, which store
     ///   records although they remove data.
     mutating func noteFullDisk(hasRemovals: Bool) -> Bool {
-        fullRejections += 1
-        return batch.mode == .deletes ? hasRemovals : batch.mode.needsRecord && fullRejections == 1
+        fullDiskRejections += 1
+        return batch.mode == .deletes
+            ? hasRemovals : batch.mode.alwaysWritesDeduplicationRecord && fullDiskRejections == 1
     }
 
     /// Whether both batches come from the same lane of the same listener. A listener has one lane for reads and one for
@@ -49,7 +53,7 @@ struct PendingBatch {
     /// If `resent` is another attempt of this read batch, redirects this attempt's result to it, and returns true.
     func mergeResend(_ resent: PendingBatch) -> Bool {
         guard isRead, sharesLane(with: resent), batch.number == resent.batch.number else { return false }
-        exchange(&reply.send, with: resent.reply.send)(.refused(.timeout))
+        exchange(&reply.send, with: resent.reply.send)(.rejected(.timeout))
         return true
     }
 }
@@ -67,7 +71,7 @@ struct BatchQueue {
     mutating func add(_ pending: PendingBatch) {
         if let index = batches.firstIndex(where: pending.sharesLane) {
             if batches[index].mergeResend(pending) { return }
-            batches.remove(at: index).reply(.refused(.timeout))
+            batches.remove(at: index).reply(.rejected(.timeout))
         }
         batches.append(pending)
     }
@@ -81,7 +85,7 @@ struct BatchQueue {
                 pending.isRead
                 && batches.contains { pending.sharesLane(with: $0) && $0.batch.number > pending.batch.number }
             if isStale {
-                pending.reply(.refused(.timeout))
+                pending.reply(.rejected(.timeout))
             } else {
                 batches.insert(pending, at: afterConflict ? end : 0)
             }
@@ -92,7 +96,7 @@ struct BatchQueue {
 
     /// Pauses reads if a write has waited for a slow read. In that case, more writes are queued behind that write at
     /// its listener, and a second slow read would make them time out.
-    mutating func noteReads(took duration: UInt64, now: UInt64) {
+    mutating func noteReads(elapsed duration: UInt64, now: UInt64) {
         guard duration >= Self.slowReadMilliseconds, batches.contains(where: { !$0.isRead }) else { return }
         readsPausedUntil = now + min(duration / 2, Self.maximumReadPause)
     }
@@ -108,11 +112,13 @@ struct BatchQueue {
         let hasPostponed = batches.contains { $0.isPostponed && isReady($0) }
         // A batch runs alone after a conflict, because it may be the cause.
         if !hasPostponed, batches[first].conflicts.count > 0 { return [batches.remove(at: first)] }
-        let isDue: (PendingBatch) -> Bool = { isReady($0) && $0.isPostponed == hasPostponed && $0.conflicts.count == 0 }
+        let isEligible: (PendingBatch) -> Bool = {
+            isReady($0) && $0.isPostponed == hasPostponed && $0.conflicts.count == 0
+        }
         // A transaction on a full disk succeeds only if all of its batches delete, so do not mix those batches with
         // other writes.
-        let deletes = batches.first { !$0.isRead && isDue($0) }?.isForFullDisk == true
-        let isTaken: (PendingBatch) -> Bool = { isDue($0) && ($0.isRead || $0.isForFullDisk == deletes) }
+        let isFullDiskGroup = batches.first { !$0.isRead && isEligible($0) }?.isForFullDisk == true
+        let isTaken: (PendingBatch) -> Bool = { isEligible($0) && ($0.isRead || $0.isForFullDisk == isFullDiskGroup) }
         let taken = batches.filter(isTaken)
         batches.removeAll(where: isTaken)
         return taken.filter(\.isRead) + taken.filter { !$0.isRead }

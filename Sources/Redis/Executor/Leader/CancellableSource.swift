@@ -6,53 +6,53 @@ import KVRedisCommands
 /// reads no further records.
 final class CancellableSource: RecordSource {
     /// How many milliseconds a read-only token's request may delay writes, which time out after 1.5 s by default.
-    static let readOnlyLimit: UInt64 = 1_000
+    static let readOnlyTimeout: UInt64 = 1_000
 
     private let source: LeaderSource
-    private var worker: (any PartitionReader)?
+    private var workerReader: (any PartitionReader)?
     private var deadline: UInt64?
 
     init(_ source: LeaderSource) { self.source = source }
 
-    var milliseconds: UInt64 { source.milliseconds }
+    var nowMilliseconds: UInt64 { source.nowMilliseconds }
     var budgetMilliseconds: UInt64 { source.budgetMilliseconds }
 
     func continueOnWorker(with reader: any PartitionReader) {
-        worker = reader
+        workerReader = reader
         source.continueOnWorker(with: reader)
     }
 
     /// Runs one request. If `isLimited` is set and the request runs on the worker thread, it is aborted after
-    /// `readOnlyLimit`.
+    /// `readOnlyTimeout`.
     func run<Result>(isLimited: Bool, _ request: () throws -> Result) rethrows -> Result {
-        if isLimited, worker != nil { deadline = milliseconds + Self.readOnlyLimit }
+        if isLimited, workerReader != nil { deadline = nowMilliseconds + Self.readOnlyTimeout }
         defer { deadline = nil }
         return try request()
     }
 
     func read(_ keys: [Key]) throws -> [Record?] {
-        try checkTime()
+        try checkDeadline()
         return try source.read(keys)
     }
 
     func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
         let page = try source.scan(prefix: prefix, after: after, limit: limit)
-        try checkTime()
+        try checkDeadline()
         return page
     }
 
     func willWork(total: Int) throws {
         try source.willWork(total: total)
-        _ = try worker?.read([])
-        try checkTime()
+        _ = try workerReader?.read([])
+        try checkDeadline()
     }
 
-    private func checkTime() throws {
-        guard let deadline, milliseconds > deadline else { return }
+    private func checkDeadline() throws {
+        guard let deadline, nowMilliseconds > deadline else { return }
         throw CommandAbort(
             CommandError(
                 code: "BUSY",
-                "the command was stopped after \(Self.readOnlyLimit) ms, because a read-only token may not delay writes for longer; read less at a time"
+                "the command was stopped after \(Self.readOnlyTimeout) ms, because a read-only token may not delay writes for longer; read less at a time"
             ))
     }
 }

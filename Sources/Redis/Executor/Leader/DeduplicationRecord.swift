@@ -11,8 +11,8 @@ struct DeduplicationRecord {
     private let keyspace: Keyspace
     private let sender: UInt64
     /// The number of the recorded batch; 0 if there is no record.
-    private(set) var number: UInt64 = 0
-    private var parts = 0
+    private(set) var batchNumber: UInt64 = 0
+    private var partCount = 0
 
     /// Reads the record of the listener with the ID `sender`.
     /// - Throws: `MalformedBytes`, or a read error.
@@ -20,43 +20,43 @@ struct DeduplicationRecord {
         self.keyspace = keyspace
         self.sender = sender
         guard let first = try read(part: 0) else { return }
-        number = first.number
-        parts = first.parts
+        batchNumber = first.number
+        partCount = first.parts
     }
 
     /// Whether the record of an earlier attempt may have expired by this leader's clock.
     static func mayHaveExpired(_ batch: Batch, now: UInt64) -> Bool {
-        batch.mode == .repeated && now >= batch.sentAt + lifetimeMilliseconds / 2
+        batch.mode == .resent && now >= batch.sentAt + lifetimeMilliseconds / 2
     }
 
     func responses() throws -> Bytes {
         var responses = Bytes()
-        for index in 0..<parts {
-            guard var part = try read(part: index), part.number == number else { throw MalformedBytes() }
+        for index in 0..<partCount {
+            guard var part = try read(part: index), part.number == batchNumber else { throw MalformedBytes() }
             responses += try part.reader.take(part.reader.remaining)
         }
         return responses
     }
 
     func save(_ responses: Bytes, of batch: Batch) throws {
-        let size = max(min(keyspace.records.limits.valueBytes, 1 << 20), 4_096) - Self.headerBytes
-        let count = max(1, (responses.count + size - 1) / size)
+        let partBytes = max(min(keyspace.records.limits.valueBytes, 1 << 20), 4_096) - Self.headerBytes
+        let count = max(1, (responses.count + partBytes - 1) / partBytes)
         let expiresAt = max(keyspace.records.now, batch.sentAt) + Self.lifetimeMilliseconds
         for index in 0..<count {
             var bytes = Envelope.header(.deduplication)
             bytes.appendVarint(batch.number)
             bytes.appendCount(count)
-            bytes += responses[(index * size)...].prefix(size)
-            let key = keyspace.layout.deduplication(sender: sender, part: index)
+            bytes += responses[(index * partBytes)...].prefix(partBytes)
+            let key = keyspace.layout.deduplicationKey(sender: sender, part: index)
             try keyspace.records.put(key, RecordSet.Value(bytes, expiresAt: expiresAt))
         }
-        for index in stride(from: count, to: min(parts, 4_096), by: 1) {
-            try keyspace.records.put(keyspace.layout.deduplication(sender: sender, part: index), nil)
+        for index in stride(from: count, to: min(partCount, 4_096), by: 1) {
+            try keyspace.records.put(keyspace.layout.deduplicationKey(sender: sender, part: index), nil)
         }
     }
 
     private func read(part: Int) throws -> (number: UInt64, parts: Int, reader: ByteReader)? {
-        guard let stored = try keyspace.records.get(keyspace.layout.deduplication(sender: sender, part: part)) else {
+        guard let stored = try keyspace.records.get(keyspace.layout.deduplicationKey(sender: sender, part: part)) else {
             return nil
         }
         var reader = try Envelope.open(stored.bytes, as: .deduplication)

@@ -5,7 +5,7 @@ import KVRedisCommands
 struct EarlyEvents {
     /// The limits on how long, in milliseconds, and up to which size the events are kept. A listener that switches over
     /// later must disconnect its subscribers to keyspace events.
-    private static let lifetime: UInt64 = 3_000
+    private static let retentionMilliseconds: UInt64 = 3_000
     private static let maximumBytes = 8 << 20
 
     /// The events; `nil` once they have been discarded.
@@ -13,7 +13,7 @@ struct EarlyEvents {
     private var bytes = 0
     private let keptUntil: UInt64
 
-    init(now: UInt64) { keptUntil = now + Self.lifetime }
+    init(now: UInt64) { keptUntil = now + Self.retentionMilliseconds }
 
     mutating func add(_ event: Event) {
         guard events != nil, event.isKeyspaceEvent else { return }

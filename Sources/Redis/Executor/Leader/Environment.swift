@@ -19,14 +19,14 @@ final class Environment: CommandEnvironment {
         self.makeEngine = makeEngine
     }
 
-    func waiters(for key: Bytes, in database: Int, type: ValueType, group: Bytes?, before ticket: UInt64?) -> Int {
+    func waiterCount(for key: Bytes, in database: Int, type: ValueType, group: Bytes?, before ticket: UInt64?) -> Int {
         guard yieldsToWaiters, !waitList.isEmpty else { return 0 }
         let target: WaitList.Target = WaitList.Target(database: database, key: key, type: type, group: group)
-        return waitList.count(for: target, before: ticket)
+        return waitList.waiterCount(for: target, before: ticket)
     }
 
     /// The number of blocked clients to wake for a stream.
-    func readiness(ofStream target: WaitList.Target, in keyspace: Keyspace) throws -> Int {
+    func wakeCount(ofStream target: WaitList.Target, in keyspace: Keyspace) throws -> Int {
         guard let group = target.group else { return .max }
         keyspace.records.beginNextRequest()
         let (count, expiresAt): (Int, UInt64) = try keyspace.readiness(
@@ -35,6 +35,6 @@ final class Environment: CommandEnvironment {
         return count
     }
 
-    var patterns: [Bytes: Int] { listeners.patterns }
+    var subscriberCountsByPattern: [Bytes: Int] { listeners.patterns }
     var subscriptions: [[Topic: Int]] { listeners.subscriptions }
 }

@@ -30,11 +30,11 @@ final class Executor {
     private let replica: LeaderReplica
     private let maintenance: Maintenance
     private var queue = BatchQueue()
-    private var running: GroupCommit? {
-        didSet { if oldValue?.isRetry == true { host.releaseExpiry(of: layout.prefix) } }
+    private var runningGroup: GroupCommit? {
+        didSet { if oldValue?.isRetry == true { host.resumeExpiry(of: layout.prefix) } }
     }
     /// Whether the running group commit is divided into several transactions, which `writeSets` is committing.
-    private var isDivided: Bool = false
+    private var isInLargeCommit: Bool = false
     /// The activity to report to a listener's progress probe, and until when to report it.
     private var activity: (kind: Activity, until: UInt64) = (.ordinary, 0)
     private var polls: OpenPolls = OpenPolls()
@@ -43,9 +43,10 @@ final class Executor {
     /// forever, so the next group commit checks their keys instead.
     private var uncheckedTargets: [WaitList.Target] = []
     private var pausedUntil: UInt64 = 0
+    /// Until this time, requests of read-only tokens have a time limit, because they could delay a write.
     private var writesExpectedUntil: UInt64
-    private let gracePeriodEnd: UInt64
-    private var nextTick: UInt64 = 0
+    private let gracePeriodEndsAt: UInt64
+    private var nextTickAt: UInt64 = 0
     /// Whether a leadership transfer should wait, because it could now make subscribers lose events.
     private(set) var delaysHandOver = false
 
@@ -62,11 +63,11 @@ final class Executor {
         replica = LeaderReplica(host: host, layout: layout, limits: limits, writeSets: writeSets, random: random)
         maintenance = Maintenance(host: host, layout: layout, replica: replica, jobs: jobs, writeSets: writeSets)
         writesExpectedUntil = host.now + Self.writeIdleTimeout
-        gracePeriodEnd = host.now + Self.listenerGracePeriod
+        gracePeriodEndsAt = host.now + Self.listenerGracePeriod
     }
 
     func receive(_ message: ListenerMessage, isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {
-        if jobs.isStopped { return reply(.refused(.notLeader(leader: nil))) }
+        if jobs.isStopped { return reply(.rejected(.notLeader(leader: nil))) }
         if !message.cancelledWaiters.isEmpty {
             let waiters = message.cancelledWaiters.map { WaitList.ID(sender: message.sender, number: $0) }
             jobs.whenWorkerIsIdle { [self] in cancel(waiters) }
@@ -75,7 +76,7 @@ final class Executor {
         case .poll(let poll):
             let reply: (ApplicationReply) -> Void = polls.track(reply, of: message.sender, now: host.now)
             jobs.whenWorkerIsIdle { [self] in
-                guard !jobs.isStopped else { return reply(.refused(.notLeader(leader: nil))) }
+                guard !jobs.isStopped else { return reply(.rejected(.notLeader(leader: nil))) }
                 environment.listeners.receive(poll, from: message.sender, isLocal: isLocal, now: host.now, reply: reply)
             }
         case .batch(let batch):
@@ -84,16 +85,16 @@ final class Executor {
             reply(.response([(host.now < activity.until ? activity.kind : .ordinary).rawValue]))
         case .part:
             // `RedisApplication` joins the parts before it calls the executor.
-            reply(.refused(.failed))
+            reply(.rejected(.failed))
         }
     }
 
     private func add(_ pending: PendingBatch) {
-        if pending.isRead, let running, let earlier = running.batches.first(where: pending.sharesLane) {
+        if pending.isRead, let runningGroup, let earlier = runningGroup.batches.first(where: pending.sharesLane) {
             if earlier.mergeResend(pending) { return }
             // The listener has abandoned the earlier batch because its clients have left. Cancel the work only if no
             // other batch would lose its results.
-            if running.batches.count == 1, earlier.batch.number < pending.batch.number { jobs.cancelWork() }
+            if runningGroup.batches.count == 1, earlier.batch.number < pending.batch.number { jobs.cancelWork() }
         }
         if !pending.isRead { writesExpectedUntil = host.now + Self.writeIdleTimeout }
         queue.add(pending)
@@ -103,26 +104,26 @@ final class Executor {
         notifier.collectExpirations(from: host)
         polls.rejectOverdue(now: host.now)
         guard jobs.state != .offloaded, !jobs.isStopped else { return }
-        if host.now >= nextTick { tick() }
-        if running == nil { notifier.publishExpirations(now: host.now) }
+        if host.now >= nextTickAt { tick() }
+        if runningGroup == nil { notifier.publishExpirations(now: host.now) }
         notifier.deliver()
         environment.listeners.respondToPolls(of: host)
         // Read these now, because a job may pass the listeners to the worker thread.
         let hasSubscribers = environment.listeners.hasSubscriptions
         let isCaughtUp = environment.listeners.isCaughtUp(now: host.now)
         // Start no jobs while closing: a rejected job would wake waiters, and so keep their listeners from catching up.
-        if !host.isClosing { startJobs() }
+        if !host.isSteppingDown { startJobs() }
         delaysHandOver =
-            host.now < gracePeriodEnd || hasSubscribers && (!isCaughtUp || !isQuiescent || notifier.hasBacklog)
+            host.now < gracePeriodEndsAt || hasSubscribers && (!isCaughtUp || !isQuiescent || notifier.hasBacklog)
     }
 
     func stop() {
-        let end = host.end.flatMap { flushEvents() ? $0 : nil }
-        let refusal: ApplicationReply = .refused(.notLeader(leader: nil))
-        let mayBeApplied = jobs.state == .committing || isDivided
-        for pending in running?.batches ?? [] { pending.reply(mayBeApplied ? .unknown : refusal) }
-        for pending in queue.removeAll() { pending.reply(refusal) }
-        running = nil
+        let end = host.endedLeadership.flatMap { flushEvents() ? $0 : nil }
+        let rejection: ApplicationReply = .rejected(.notLeader(leader: nil))
+        let mayBeApplied = jobs.state == .committing || isInLargeCommit
+        for pending in runningGroup?.batches ?? [] { pending.reply(mayBeApplied ? .unknown : rejection) }
+        for pending in queue.removeAll() { pending.reply(rejection) }
+        runningGroup = nil
         jobs.stop { [environment] in environment.listeners.stop(at: end) }
     }
 
@@ -134,7 +135,7 @@ final class Executor {
         // A short leadership may have had no group commit that read the root, which is needed to turn expirations into
         // events. If this read fails, the expirations stay undelivered.
         if notifier.needsRoot, replica.isComplete, !host.areReadsSlow,
-            let root = try? host.reader.read([layout.root]).first ?? nil
+            let root = try? host.reader.read([layout.rootKey]).first ?? nil
         {
             notifier.root = root.value
         }
@@ -143,14 +144,14 @@ final class Executor {
 
     /// Whether the notifier knows of every write that this executor has begun.
     private var isQuiescent: Bool {
-        jobs.state == .idle && running == nil && !writeSets.isExclusive && writeSets.pending == nil
+        jobs.state == .idle && runningGroup == nil && !writeSets.blocksCommands && writeSets.pendingWrites == nil
     }
 
     private func startJobs() {
         while jobs.state == .idle, !jobs.isStopped, host.now >= pausedUntil {
             if writeSets.isDue(now: host.now) {
                 advanceWriteSet()
-            } else if writeSets.isExclusive {
+            } else if writeSets.blocksCommands {
                 return
             } else if !maintenance.startDueJob(onRestore: noteRestore) {
                 let batches = queue.take(now: host.now)
@@ -161,10 +162,10 @@ final class Executor {
     }
 
     private func tick() {
-        nextTick = host.now + Self.tickInterval
+        nextTickAt = host.now + Self.tickInterval
         let senders = environment.listeners.expire(now: host.now)
-        cancel(environment.waitList.abandoned(by: senders, now: host.now))
-        wake(environment.waitList.expired(wall: host.wall).map { ($0, .max) })
+        cancel(environment.waitList.abandonedWaiters(by: senders, now: host.now))
+        wake(environment.waitList.expiredTargets(wall: host.wallMilliseconds).map { ($0, .max) })
         replica.tick()
     }
 
@@ -175,11 +176,11 @@ final class Executor {
 
     private func noteRestore(root: Bytes?) {
         notifier.root = root
-        restart()
+        restartMaintenanceAndWakeAll()
     }
 
-    private func restart() {
-        maintenance.restart()
+    private func restartMaintenanceAndWakeAll() {
+        maintenance.restartReclaimer()
         wakeAll()
     }
 
@@ -191,42 +192,43 @@ final class Executor {
         let group = GroupCommit(batches, keyspace: keyspace, source: source, environment: environment, now: host.now)
         group.limitsReadOnlyTokens = host.now < writesExpectedUntil
         group.inherit(exchange(&uncheckedTargets, with: []))
-        running = group
-        if group.isRetry { host.holdExpiry(of: layout.prefix) }
+        runningGroup = group
+        if group.isRetry { host.suspendExpiry(of: layout.prefix) }
         let isSlow = host.areReadsSlow
-        let mayDivide: Bool =
-            host.level >= ClusterLevel.largeCommits && !keyspace.isFullDiskMode && pending == nil
-        if mayDivide { keyspace.records.limits = largeLimits.raising(limits) }
+        let allowsLargeCommit: Bool =
+            host.clusterLevel >= ClusterLevel.largeCommits && !keyspace.isFullDiskMode && pending == nil
+        if allowsLargeCommit { keyspace.records.limits = largeLimits.raising(limits) }
         let work: () throws -> Transaction? = { [writeSets, limits, largeLimits] in
             // Ignore errors here: a record that cannot be prefetched fails the command that needs it.
             if isSlow { try? group.prefetch() }
-            if let marker = try keyspace.loadRoot(), marker != writeSets.corruptRoot {
+            if let marker = try keyspace.loadRoot(), marker != writeSets.corruptRootVersion {
                 throw LeaderSource.Interruption.needsWriteSet
             }
             try group.run()
-            guard mayDivide, largeLimits.divides(keyspace.records, beyond: limits) else {
+            guard allowsLargeCommit, largeLimits.requiresLargeCommit(keyspace.records, beyond: limits) else {
                 return try Transaction(keyspace, over: pending)
             }
             group.largeCommit = try LargeCommit(keyspace, limits: largeLimits)
             return nil
         }
         let isLong: Bool =
-            exchange(&needsWorker, with: false) || batches.contains { $0.batch.requests.contains(where: \.isLong) }
+            exchange(&needsWorker, with: false)
+            || batches.contains { $0.batch.requests.contains(where: \.isLongRunning) }
         guard isLong || isSlow else { return submit(group, Result(catching: work)) }
-        activity = (.working, host.now + Self.workerTimeout)
+        activity = (.runningLongRequest, host.now + Self.workerTimeout)
         if !isSlow { try? group.prefetch() }
         jobs.offload(source, work) { [self] in submit(group, $0) }
     }
 
     private func submit(_ group: GroupCommit, _ result: Result<Transaction?, any Error>) {
         activity.until = 0
-        if let commit = group.largeCommit.take() { return divide(group, commit) }
+        if let commit = group.largeCommit.take() { return beginLargeCommit(group, commit) }
         switch result {
         case .success(var transaction?):
             transaction.isRemoval = group.hasRemovals
-            if group.isHeavy { activity = (.working, host.now + WriteSetDriver.progressTimeout) }
+            if group.hasLargeTransaction { activity = (.runningLongRequest, host.now + WriteSetDriver.progressTimeout) }
             jobs.submit(transaction) { [self] outcome in
-                (running, activity.until) = (nil, 0)
+                (runningGroup, activity.until) = (nil, 0)
                 finish(group, outcome, isWrite: !transaction.then.isEmpty)
             }
             return
@@ -234,30 +236,32 @@ final class Executor {
             switch interruption {
             case .needsWorker: needsWorker = true
             case .needsBarrier: pausedUntil = host.now + 5
-            case .needsWriteSet: writeSets.noteMarker(now: host.now)
+            case .needsWriteSet: writeSets.scheduleRootRead(now: host.now)
             }
             queue.requeue(group.batches)
             uncheckedTargets = group.changedTargets
         case .success(nil), .failure:
-            for pending in group.batches { pending.reply(.refused(.failed)) }
+            for pending in group.batches { pending.reply(.rejected(.failed)) }
             wake(group.changedTargets.map { ($0, 1) })
         }
-        running = nil
+        runningGroup = nil
     }
 
     private func finish(_ group: GroupCommit, _ outcome: Outcome, isWrite: Bool) {
-        maintenance.note(group.keyspace, after: outcome, isWrite: isWrite)
+        maintenance.noteGroupCommit(group.keyspace, after: outcome, isWrite: isWrite)
         var retries = Array(group.batches[group.replies.count...])
         for index in retries.indices { retries[index].isPostponed = true }
-        let ran = group.batches[..<group.replies.count]
+        let startedBatches = group.batches[..<group.replies.count]
         defer {
             queue.requeue(retries)
-            if ran.allSatisfy(\.isRead) { queue.noteReads(took: group.milliseconds, now: host.now) }
+            if startedBatches.allSatisfy(\.isRead) {
+                queue.noteReads(elapsed: group.elapsedMilliseconds, now: host.now)
+            }
         }
         if case .transacted(true, _) = outcome {
             // Replies to reads are sent after the writes of the same group commit are durable, but the reads are
             // ordered before those writes.
-            for (pending, reply) in zip(ran, group.replies) { pending.reply(reply) }
+            for (pending, reply) in zip(startedBatches, group.replies) { pending.reply(reply) }
             notifier.collectExpirations(from: host)
             notifier.publishResults(of: group.keyspace, now: host.now)
             notifier.deliver()
@@ -266,17 +270,18 @@ final class Executor {
         // Wake other waiters, because those that this attempt removed from their queues may not retry. After a
         // full-disk rejection, skip the queues in which a waiter has blocked again: the disk would reject each of its
         // attempts, so waking it would loop forever.
-        wake((outcome == .refused(.full) ? group.vacatedTargets : group.changedTargets).map { ($0, 1) })
-        for (var pending, requests) in zip(ran, group.requestCounts) {
+        wake((outcome == .rejected(.full) ? group.vacatedTargets : group.changedTargets).map { ($0, 1) })
+        for (var pending, requests) in zip(startedBatches, group.requestCounts) {
             switch outcome {
             case .transacted where !pending.conflicts.isUnresolvable:
-                pending.conflicts.note(requests: requests, milliseconds: group.milliseconds)
+                pending.conflicts.recordConflict(requestCount: requests, milliseconds: group.elapsedMilliseconds)
                 pending.isPostponed = false
                 queue.requeue([pending], afterConflict: true)
-            case .transacted: pending.reply(.refused(.overloaded))
-            case .refused(.full) where pending.noteFullDisk(hasRemovals: group.hasRemovals): retries.append(pending)
-            case .refused(let refusal) where !isWrite || pending.batch.mode != .reads: pending.reply(.refused(refusal))
-            case .refused: retries.append(pending)
+            case .transacted: pending.reply(.rejected(.overloaded))
+            case .rejected(.full) where pending.noteFullDisk(hasRemovals: group.hasRemovals): retries.append(pending)
+            case .rejected(let rejection) where !isWrite || pending.batch.mode != .reads:
+                pending.reply(.rejected(rejection))
+            case .rejected: retries.append(pending)
             default: pending.reply(.unknown)
             }
         }
@@ -289,7 +294,7 @@ final class Executor {
         }
     }
 
-    private func wake(after group: GroupCommit) { group.wakesAll ? wakeAll() : wake(group.readiness) }
+    private func wake(after group: GroupCommit) { group.wakesAll ? wakeAll() : wake(group.wakeCounts) }
 
     private func wakeAll() { environment.listeners.wake(environment.waitList.wakeAll(now: host.now)) }
 
@@ -301,49 +306,53 @@ final class Executor {
 
     // MARK: Write sets
 
-    private func divide(_ group: GroupCommit, _ commit: LargeCommit) {
+    private func beginLargeCommit(_ group: GroupCommit, _ commit: LargeCommit) {
         guard group.keyspace.allowsBlindWrites else {
             // Reject the commit until the replica is known to have every committed record. A large commit's comparisons
             // run at different times, which is sufficient only if the commands read a complete replica.
-            running = nil
-            return finish(group, .refused(.electing), isWrite: false)
+            runningGroup = nil
+            return finish(group, .rejected(.electing), isWrite: false)
         }
-        if group.isRetry { host.releaseExpiry(of: layout.prefix) }
-        isDivided = true
+        if group.isRetry { host.resumeExpiry(of: layout.prefix) }
+        isInLargeCommit = true
         writeSets.begin(commit, now: host.now)
     }
 
     private func advanceWriteSet() {
-        let (source, wall) = (replica.makeSourceWithoutScans(), host.wall)
-        if writeSets.isExclusive { activity = (.committing, writeSets.progressedAt + WriteSetDriver.progressTimeout) }
+        let (source, wallMilliseconds) = (replica.makeSourceWithoutScans(), host.wallMilliseconds)
+        if writeSets.blocksCommands {
+            activity = (.committingWriteSet, writeSets.lastProgressAt + WriteSetDriver.progressTimeout)
+        }
         jobs.commit(source) { [writeSets] in
-            try writeSets.prepare(reading: source, wall: wall)
+            try writeSets.prepare(reading: source, wall: wallMilliseconds)
         } completion: { [self] result in
             // After a failed read, `writeSets` retries the step.
-            guard case .success(let outcome) = result else { return finishStep(nil) }
-            finishStep(outcome)
+            guard case .success(let outcome) = result else { return finishWriteSetStep(nil) }
+            finishWriteSetStep(outcome)
         }
     }
 
-    private func finishStep(_ outcome: Outcome?) {
+    private func finishWriteSetStep(_ outcome: Outcome?) {
         if case .unknown = outcome { replica.noteUnknownOutcome() }
-        if outcome == .refused(.overloaded), host.isFlushingBacklog {
+        if outcome == .rejected(.overloaded), host.isFlushingBacklog {
             writeSets.noteFlush(now: host.now)
         }
         // A value that expired while its write waited for disk space is never stored, so its expiry produces no event.
-        if writeSets.pending != nil, outcome != nil, outcome != .refused(.full) { notifier.noteLostExpirations() }
-        writeSets.finish(outcome, now: host.now, wall: host.wall)
+        if writeSets.pendingWrites != nil, outcome != nil, outcome != .rejected(.full) {
+            notifier.noteLostExpirations()
+        }
+        writeSets.finish(outcome, now: host.now, wall: host.wallMilliseconds)
         var mayHaveWritten = outcome != nil
-        if let outcome = writeSets.takeOutcome(), let group = running {
-            (running, isDivided) = (nil, false)
+        if let outcome = writeSets.takeOutcome(), let group = runningGroup {
+            (runningGroup, isInLargeCommit) = (nil, false)
             // If a large request has only blocked again without writing, waking all waiters would repeat that request
             // forever.
             mayHaveWritten = mayHaveWritten && group.keyspace.records.writtenRecords > 0
             finish(group, outcome, isWrite: group.keyspace.records.writtenRecords > 0)
         }
-        guard !writeSets.isExclusive else { return }
+        guard !writeSets.blocksCommands else { return }
         activity.until = 0
         // A write set that another leader began, or that was stalled, has unknown effects on waiters and reclaim tasks.
-        if writeSets.pending == nil, mayHaveWritten { restart() }
+        if writeSets.pendingWrites == nil, mayHaveWritten { restartMaintenanceAndWakeAll() }
     }
 }

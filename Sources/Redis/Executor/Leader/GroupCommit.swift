@@ -14,6 +14,7 @@ final class GroupCommit {
     let batches: [PendingBatch]
     let keyspace: Keyspace
     let source: CancellableSource
+    /// Whether requests of read-only tokens have a time limit, so that they cannot delay writes for long.
     var limitsReadOnlyTokens = false
     /// The commit to run instead of a single transaction, if one transaction is not enough.
     var largeCommit: LargeCommit?
@@ -22,9 +23,9 @@ final class GroupCommit {
     /// How many requests ran in each batch that has a reply.
     private(set) var requestCounts: [Int] = []
     /// How long `run` took.
-    private(set) var milliseconds: UInt64 = 0
+    private(set) var elapsedMilliseconds: UInt64 = 0
     /// For each key, the number of blocked clients that it can now serve.
-    private(set) var readiness: [(target: WaitList.Target, count: Int)] = []
+    private(set) var wakeCounts: [(target: WaitList.Target, count: Int)] = []
     /// Whether all waiters must retry because the root changed, as after SWAPDB. There may be too many keys to check
     /// individually.
     private(set) var wakesAll: Bool = false
@@ -49,24 +50,28 @@ final class GroupCommit {
     /// Whether this group commit repeats a batch after a conflict. Such a batch runs alone.
     var isRetry: Bool { batches[0].conflicts.count > 0 }
     /// Whether this group commit's transaction takes much longer than an ordinary transaction.
-    var isHeavy: Bool {
+    var hasLargeTransaction: Bool {
         keyspace.records.touchedRecords > 2 * Self.targetRecords || keyspace.records.writtenBytes > 2 * Self.targetBytes
     }
     /// Whether the transaction's puts are marked as acceptable on a full disk. See `Transaction.isRemoval`.
     var hasRemovals: Bool {
-        runner.hasRemovals || keyspace.isFullDiskMode && batches.contains(where: \.batch.mode.needsRecord)
+        runner.hasRemovals
+            || keyspace.isFullDiskMode && batches.contains(where: \.batch.mode.alwaysWritesDeduplicationRecord)
     }
-    var changedTargets: [WaitList.Target] { runner.targets }
+    /// The keys whose queue of blocked clients has changed.
+    var changedTargets: [WaitList.Target] { runner.changedTargets }
+    /// The keys whose queue a blocked client has left.
     var vacatedTargets: [WaitList.Target] { runner.vacatedTargets }
 
     /// Takes over the wait queues that an interrupted group commit has changed.
-    func inherit(_ targets: [WaitList.Target]) { (runner.targets, runner.vacatedTargets) = (targets, targets) }
+    func inherit(_ targets: [WaitList.Target]) { (runner.changedTargets, runner.vacatedTargets) = (targets, targets) }
 
     /// Loads the records that the commands refer to, which saves the worker thread a round trip per record.
     func prefetch() throws {
         let layout = keyspace.layout
         let writers = batches.filter { $0.batch.mode != .reads }
-        try keyspace.records.prefetch([layout.root] + writers.map { layout.deduplication(sender: $0.sender, part: 0) })
+        try keyspace.records.prefetch(
+            [layout.rootKey] + writers.map { layout.deduplicationKey(sender: $0.sender, part: 0) })
         var keys: [Key] = []
         for request in batches.lazy.flatMap({ $0.batch.requests }).prefix(Self.targetRecords) {
             for call in request.calls where keys.count < Self.targetRecords {
@@ -84,9 +89,9 @@ final class GroupCommit {
     }
 
     func run() throws {
-        startedAt = source.milliseconds
+        startedAt = source.nowMilliseconds
         for pending in batches where !isFull {
-            keyspace.records.limits.valueBytes = min(pending.batch.valueBytes, CommandLimits.maximumValueBytes)
+            keyspace.records.limits.valueBytes = min(pending.batch.maximumValueBytes, CommandLimits.maximumValueBytes)
             requestCounts.append(0)
             do {
                 replies.append(try run(pending.batch, from: pending.sender, after: pending.conflicts))
@@ -95,8 +100,8 @@ final class GroupCommit {
                 replies.append(.unknown)
             }
         }
-        try findReadiness()
-        milliseconds = source.milliseconds - startedAt
+        try computeWakeCounts()
+        elapsedMilliseconds = source.nowMilliseconds - startedAt
     }
 
     private var isFull: Bool {
@@ -104,27 +109,27 @@ final class GroupCommit {
         return hasRunRequest
             && (records.touchedRecords >= Self.targetRecords || records.writtenBytes >= Self.targetBytes
                 || records.readBytes >= Self.targetReadBytes
-                || source.milliseconds >= startedAt + source.budgetMilliseconds)
+                || source.nowMilliseconds >= startedAt + source.budgetMilliseconds)
     }
 
     private func run(_ batch: Batch, from sender: UInt64, after conflicts: Conflicts) throws -> ApplicationReply {
         keyspace.records.beginNextRequest()
         let record = batch.mode == .reads ? nil : try DeduplicationRecord(of: sender, in: keyspace)
         if let record {
-            if record.number == batch.number { return .response(try record.responses()) }
+            if record.batchNumber == batch.number { return .response(try record.responses()) }
             // The listener has already sent a newer batch, and no longer waits for this one.
-            if record.number > batch.number { return .unknown }
+            if record.batchNumber > batch.number { return .unknown }
             if DeduplicationRecord.mayHaveExpired(batch, now: keyspace.records.now) { return .unknown }
         }
         // The listener retries until its timeout, and then responds with LOADING.
-        if try keyspace.isBeingRestored() { return .refused(.overloaded) }
-        var (output, needsRecord) = (Bytes(), batch.mode.needsRecord)
+        if try keyspace.isBeingRestored() { return .rejected(.overloaded) }
+        var (output, needsRecord) = (Bytes(), batch.mode.alwaysWritesDeduplicationRecord)
         for (index, request) in batch.requests.prefix(conflicts.requestLimit).enumerated() {
             guard index == 0 || output.count < Self.targetBytes && !isFull else { break }
-            runner.index = index
-            runner.environment.cursors.servesReadOnlyToken = !request.isWritePermitted
+            runner.requestIndex = index
+            runner.environment.cursors.isServingReadOnlyToken = !request.isWritePermitted
             let (response, hasEffect) =
-                conflicts.rejectsFirst
+                conflicts.rejectsFirstRequest
                 ? (.reply(Conflicts.error.reply.encoded(as: request.version)), false)
                 : try source.run(isLimited: limitsReadOnlyTokens && !request.isWritePermitted) {
                     try runner.run(request, from: sender, in: batch)
@@ -133,12 +138,12 @@ final class GroupCommit {
             hasRunRequest = true
             // End the batch before a read with a long reply. That reply is not worth storing in the deduplication
             // record, because the read can run again at the start of the next batch.
-            let longest: Int = index == 0 ? keyspace.records.limits.storedReplyBytes : Self.targetBytes
-            if needsRecord, !hasEffect, response.bytes > longest { break }
+            let maximumReplyBytes: Int = index == 0 ? keyspace.records.limits.storedReplyBytes : Self.targetBytes
+            if needsRecord, !hasEffect, response.bytes > maximumReplyBytes { break }
             // A slow batch gets a deduplication record too: the listener may have resent the batch, and the resend must
             // not hold up the database a second time.
-            let isSlow: Bool = batch.mode == .writes && source.milliseconds >= startedAt + Self.slowMilliseconds
-            needsRecord = needsRecord || hasEffect || isSlow && response.bytes <= longest
+            let isSlow: Bool = batch.mode == .writes && source.nowMilliseconds >= startedAt + Self.slowMilliseconds
+            needsRecord = needsRecord || hasEffect || isSlow && response.bytes <= maximumReplyBytes
             response.write(to: &output)
         }
         if needsRecord, batch.mode != .deletes {
@@ -148,23 +153,24 @@ final class GroupCommit {
         return .response(output)
     }
 
-    private func findReadiness() throws {
+    private func computeWakeCounts() throws {
         let waitList = runner.environment.waitList
-        wakesAll = keyspace.records.isWritten(keyspace.layout.root)
+        wakesAll = keyspace.records.isWritten(keyspace.layout.rootKey)
         guard !waitList.isEmpty, !wakesAll else { return }
         let written = keyspace.changedCollections.flatMap {
-            waitList.affected(by: WaitList.Target(database: $0.database, key: $0.key, type: $0.type))
+            waitList.affectedTargets(by: WaitList.Target(database: $0.database, key: $0.key, type: $0.type))
         }
         var seen: Set<WaitList.Target> = []
-        for target in runner.targets + written where waitList.hasWaiters(for: target) && seen.insert(target).inserted {
+        for target in runner.changedTargets + written
+        where waitList.hasWaiters(for: target) && seen.insert(target).inserted {
             guard target.type != .stream else {
-                readiness.append((target, try runner.environment.readiness(ofStream: target, in: keyspace)))
+                wakeCounts.append((target, try runner.environment.wakeCount(ofStream: target, in: keyspace)))
                 continue
             }
             keyspace.records.beginNextRequest()
             let stored = try keyspace.records.get(keyspace.storedKey(target.key, in: target.database))
             guard let entry = stored.flatMap({ try? Entry(stored: $0) }), entry.type == target.type else { continue }
-            readiness.append((target, entry.count))
+            wakeCounts.append((target, entry.count))
         }
     }
 }
@@ -175,7 +181,7 @@ extension Transaction {
     init(_ keyspace: Keyspace, over pending: PendingView?) throws {
         let records: RecordSet = keyspace.records
         records.beginNextRequest()
-        _ = try records.get(keyspace.layout.root)
+        _ = try records.get(keyspace.layout.rootKey)
         self.init(
             tests: records.comparisons.map { Test($0.key, version: $0.version) },
             writes: try pending?.keepingMarker(in: records.writes) ?? records.writes)

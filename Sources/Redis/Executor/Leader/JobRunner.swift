@@ -15,7 +15,7 @@ final class JobRunner {
     private(set) var isStopped = false
     private let host: any ApplicationHost
     private var cancelOffloaded: (() -> Void)?
-    private var deferred: [() -> Void] = []
+    private var deferredActions: [() -> Void] = []
     private var cleanUp: (() -> Void)?
 
     init(host: any ApplicationHost) { self.host = host }
@@ -23,7 +23,7 @@ final class JobRunner {
     /// Calls `action` once the worker thread is idle, or at `stop`. After `stop`, `action` must not touch the
     /// environment.
     func whenWorkerIsIdle(_ action: @escaping () -> Void) {
-        if state == .offloaded { deferred.append(action) } else { action() }
+        if state == .offloaded { deferredActions.append(action) } else { action() }
     }
 
     /// Cancels the work on the worker thread by making its reads throw.
@@ -35,7 +35,7 @@ final class JobRunner {
         isStopped = true
         cancelWork()
         if state == .offloaded { self.cleanUp = cleanUp } else { cleanUp() }
-        resumeDeferred()
+        runDeferredActions()
     }
 
     /// Runs `work` on the worker thread, and then `completion` on the event loop.
@@ -52,7 +52,7 @@ final class JobRunner {
         let finish: () -> Void = { [self] in
             (state, cancelOffloaded) = (.idle, nil)
             guard !isStopped else { return cleanUp.take()?() ?? () }
-            resumeDeferred()
+            runDeferredActions()
             completion(result)
         }
         let cancel = host.offload(job, then: finish)
@@ -79,5 +79,5 @@ final class JobRunner {
         }
     }
 
-    private func resumeDeferred() { for action in exchange(&deferred, with: []) { action() } }
+    private func runDeferredActions() { for action in exchange(&deferredActions, with: []) { action() } }
 }

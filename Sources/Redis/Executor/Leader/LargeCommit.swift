@@ -31,15 +31,15 @@ final class LargeCommit {
     private var deduplicationWrites: [WriteSet.Write] = []
     private var phase: Phase
     private var rootVersion: Version?
-    private var uncompared: ArraySlice<RecordSet.Comparison>
-    private var unstaged: ArraySlice<WriteSet.Write> = []
+    private var remainingComparisons: ArraySlice<RecordSet.Comparison>
+    private var unstagedRecords: ArraySlice<WriteSet.Write> = []
     private var unstagedSteps: Range<Int>
     /// The number of comparisons or staged records in the last transaction, and the wall-clock time of the last
     /// comparisons.
-    private var attempt: (count: Int, wall: UInt64) = (0, 0)
+    private var lastAttempt: (count: Int, wall: UInt64) = (0, 0)
 
     init(_ keyspace: Keyspace, limits: LargeCommitLimits) throws {
-        let (records, root): (RecordSet, Key) = (keyspace.records, keyspace.layout.root)
+        let (records, root): (RecordSet, Key) = (keyspace.records, keyspace.layout.rootKey)
         layout = keyspace.layout
         self.limits = limits
         partBytes = min(max(records.limits.valueBytes, 4 << 10), Self.maximumPartBytes)
@@ -47,20 +47,20 @@ final class LargeCommit {
         newRoot = try records.get(root)?.bytes
         oldRoot = keyspace.initialRoot
         rootVersion = try records.version(of: root)
-        uncompared = records.comparisons.filter { $0.key != root }[...]
+        remainingComparisons = records.comparisons.filter { $0.key != root }[...]
         isWrite = records.writtenRecords > 0
         phase = isWrite ? .marking : .comparing
         var writes: [WriteSet.Write] = []
-        let deduplication: Bytes = layout.deduplicationRecords
+        let deduplicationPrefix: Bytes = layout.deduplicationPrefix
         for write in records.writes where write.key != root {
-            if !write.key.hasPrefix(deduplication) {
+            if !write.key.hasPrefix(deduplicationPrefix) {
                 writes.append(write)
             } else if write.key.bytes.suffix(2).elementsEqual("/0".utf8) {
                 deduplicationWrites.append(write)
             } else {
                 // A later part of a deduplication record can be written before the commit, because the listener no
                 // longer waits for the responses that the part replaces.
-                unstaged.append(write)
+                unstagedRecords.append(write)
             }
         }
         writeSet = WriteSet(
@@ -73,43 +73,46 @@ final class LargeCommit {
     }
 
     /// Returns the next transaction. The commit advances only when `finish` receives a successful outcome.
-    func next(wall: UInt64) -> Transaction {
+    func nextTransaction(wallMilliseconds: UInt64) -> Transaction {
         switch phase {
         case .marking:
-            return transaction([(layout.root, RecordSet.Value(WriteSetMarker(id: writeSet.id, root: oldRoot).stored))])
+            return transaction([
+                (layout.rootKey, RecordSet.Value(WriteSetMarker(id: writeSet.id, root: oldRoot).encoded))
+            ])
         case .comparing:
-            let comparisons: ArraySlice<RecordSet.Comparison> = uncompared.prefix(limits.stepRecords)
-            attempt = (comparisons.count, wall)
+            let comparisons: ArraySlice<RecordSet.Comparison> = remainingComparisons.prefix(limits.stepRecords)
+            lastAttempt = (comparisons.count, wallMilliseconds)
             // Require a record that has since expired to be absent. The commands ran while it was live, and no other
             // client's command has run since then.
             return transaction(
-                [], tests: comparisons.map { .init($0.key, version: $0.isLive(at: wall) ? $0.version : nil) })
+                [],
+                tests: comparisons.map { .init($0.key, version: $0.isLive(at: wallMilliseconds) ? $0.version : nil) })
         case .staging:
             return transaction(recordsToStage())
         case .committing:
-            return transaction([committedMarker.write(in: layout)] + deduplicationWrites)
+            return transaction([committedMarker.rootWrite(in: layout)] + deduplicationWrites)
         }
     }
 
     /// Processes a transaction's outcome. Returns the result of the commit, or `nil` if another transaction follows.
     /// - Parameter mayRetry: whether a transaction that has not succeeded may be repeated.
-    func finish(_ outcome: Outcome, wall: UInt64, mayRetry: Bool) -> Result? {
+    func finish(_ outcome: Outcome, wallMilliseconds: UInt64, mayRetry: Bool) -> Result? {
         switch outcome {
         case .transacted(true, _):
             return advance(rootVersion: outcome.firstVersion)
         case .transacted where phase == .comparing:
-            let hasExpired: Bool = uncompared.prefix(attempt.count).contains {
-                $0.isLive(at: attempt.wall) && !$0.isLive(at: wall)
+            let hasExpired: Bool = remainingComparisons.prefix(lastAttempt.count).contains {
+                $0.isLive(at: lastAttempt.wall) && !$0.isLive(at: wallMilliseconds)
             }
             return hasExpired ? nil : .failed(outcome)
-        case .refused(.overloaded) where mayRetry:
+        case .rejected(.overloaded) where mayRetry:
             return nil
-        case .transacted, .refused:
+        case .transacted, .rejected:
             return .failed(outcome)
         default:
             if phase == .committing { return .failed(outcome) }
             // Only the last transaction makes the commands take effect. The intermediate transactions are idempotent.
-            return phase != .marking && mayRetry ? nil : .failed(.refused(.timeout))
+            return phase != .marking && mayRetry ? nil : .failed(.rejected(.timeout))
         }
     }
 
@@ -118,13 +121,13 @@ final class LargeCommit {
         case .marking:
             (rootVersion, phase) = (written, .comparing)
         case .comparing:
-            uncompared = uncompared.dropFirst(attempt.count)
-            guard uncompared.isEmpty else { break }
+            remainingComparisons = remainingComparisons.dropFirst(lastAttempt.count)
+            guard remainingComparisons.isEmpty else { break }
             guard isWrite else { return .committed(nil) }
             phase = .staging
         case .staging:
-            unstaged = unstaged.dropFirst(attempt.count)
-            if unstaged.isEmpty, unstagedSteps.isEmpty { phase = .committing }
+            unstagedRecords = unstagedRecords.dropFirst(lastAttempt.count)
+            if unstagedRecords.isEmpty, unstagedSteps.isEmpty { phase = .committing }
         case .committing:
             return .committed(writeSet.stepNumbers.isEmpty ? nil : written.map { (committedMarker, $0) })
         }
@@ -134,27 +137,27 @@ final class LargeCommit {
     private func recordsToStage() -> [WriteSet.Write] {
         var (records, bytes): ([WriteSet.Write], Int) = ([], 0)
         while bytes < limits.stepBytes, records.count < limits.stepRecords {
-            if records.count == unstaged.count {
+            if records.count == unstagedRecords.count {
                 guard let step = unstagedSteps.popFirst() else { break }
                 // Copying the slice releases the records that are already staged.
-                unstaged = (Array(unstaged) + writeSet.stage(step: step, partBytes: partBytes))[...]
+                unstagedRecords = (Array(unstagedRecords) + writeSet.stage(step: step, partBytes: partBytes))[...]
             }
-            records.append(unstaged[unstaged.startIndex + records.count])
+            records.append(unstagedRecords[unstagedRecords.startIndex + records.count])
             bytes += records[records.count - 1].value?.bytes.count ?? 0
         }
-        attempt.count = records.count
+        lastAttempt.count = records.count
         return records
     }
 
     private func transaction(_ writes: [WriteSet.Write], tests: [Transaction.Test] = []) -> Transaction {
-        Transaction(tests: [Transaction.Test(layout.root, version: rootVersion)] + tests, writes: writes)
+        Transaction(tests: [Transaction.Test(layout.rootKey, version: rootVersion)] + tests, writes: writes)
     }
 }
 
 extension WriteSetMarker {
     /// The write that stores the marker of a committed write set, or restores the root once no step remains.
-    func write(in layout: KeyLayout) -> WriteSet.Write {
-        (layout.root, (steps.isEmpty ? root : stored).map { RecordSet.Value($0) })
+    func rootWrite(in layout: KeyLayout) -> WriteSet.Write {
+        (layout.rootKey, (steps.isEmpty ? root : encoded).map { RecordSet.Value($0) })
     }
 }
 

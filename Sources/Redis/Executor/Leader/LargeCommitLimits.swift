@@ -9,29 +9,30 @@ extension ClusterLevel {
 /// The limits of a group commit that is divided into several transactions.
 package struct LargeCommitLimits: Hashable, Sendable {
     /// The limits on the records and bytes that one request may read. The same limits apply separately to its writes.
-    package var records: Int = 300_000
-    package var bytes: Int = 160 << 20
+    package var requestRecords: Int = 300_000
+    package var requestBytes: Int = 160 << 20
     /// The maximum size of each transaction.
     package var stepRecords: Int = 1_000
     package var stepBytes: Int = 1 << 20
     /// The number of compared and written records above which a group commit is divided, even if its writes would fit a
     /// transaction.
-    package var undividedRecords: Int = 26_000
+    package var maximumUndividedRecords: Int = 26_000
 
     package init() {}
 
+    /// Returns `limits`, raised to what a large commit supports.
     func raising(_ limits: CommandLimits) -> CommandLimits {
         var raised: CommandLimits = limits
-        (raised.writtenRecords, raised.writtenBytes) = (records, bytes)
-        (raised.readRecords, raised.readBytes) = (records, bytes)
+        (raised.writtenRecords, raised.writtenBytes) = (requestRecords, requestBytes)
+        (raised.maximumReadKeys, raised.readBytes) = (requestRecords, requestBytes)
         raised.storedReplyBytes = CommandLimits.replyBytes
         return raised
     }
 
     /// Whether the group commit must be divided into several transactions.
     /// - Parameter limits: the limits of a single transaction.
-    func divides(_ records: RecordSet, beyond limits: CommandLimits) -> Bool {
+    func requiresLargeCommit(_ records: RecordSet, beyond limits: CommandLimits) -> Bool {
         records.writtenRecords > limits.writtenRecords || records.writtenBytes > limits.writtenBytes
-            || records.touchedRecords > undividedRecords
+            || records.touchedRecords > maximumUndividedRecords
     }
 }

@@ -51,22 +51,25 @@ final class LeaderReplica {
     }
 
     func makeView() -> View {
-        let wall: UInt64 = host.wall
-        let scans: LeaderSource.Scans =
-            incompleteSince.map { host.now < $0 + Self.barrierTimeout ? .deferred : .rejected } ?? .allowed(wall: wall)
-        let source = CancellableSource(LeaderSource(host.reader, scans: scans))
-        let pending: PendingView? = writeSets.pending.map { PendingView($0, over: source, in: layout, wall: wall) }
-        let records = RecordSet(source: pending ?? source, now: wall, limits: limits)
+        let wallMilliseconds: UInt64 = host.wallMilliseconds
+        let scans: LeaderSource.ScanPolicy =
+            incompleteSince.map { host.now < $0 + Self.barrierTimeout ? .deferred : .rejected }
+            ?? .allowed(wall: wallMilliseconds)
+        let source = CancellableSource(LeaderSource(host.reader, scanPolicy: scans))
+        let pending: PendingView? = writeSets.pendingWrites.map {
+            PendingView($0, over: source, in: layout, wallMilliseconds: wallMilliseconds)
+        }
+        let records = RecordSet(source: pending ?? source, now: wallMilliseconds, limits: limits)
         records.isComparisonExempt = pending?.isPending
         let keyspace = Keyspace(records: records, layout: layout, seed: random.next())
         keyspace.allowsBlindWrites = isComplete
-        (keyspace.level, keyspace.pendingWriteSet) = (host.level, writeSets.pending?.id)
-        keyspace.storesTasksOnFullDisk = host.acceptsReclaimNotes
+        (keyspace.clusterLevel, keyspace.pendingWriteSetID) = (host.clusterLevel, writeSets.pendingWrites?.id)
+        keyspace.storesTasksOnFullDisk = host.acceptsReclaimNotesWhenFull
         return View(keyspace: keyspace, source: source, pending: pending)
     }
 
     /// A source for a job that does only point reads.
     func makeSourceWithoutScans() -> CancellableSource {
-        CancellableSource(LeaderSource(host.reader, scans: .rejected))
+        CancellableSource(LeaderSource(host.reader, scanPolicy: .rejected))
     }
 }

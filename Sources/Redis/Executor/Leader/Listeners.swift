@@ -19,20 +19,21 @@ final class Listeners {
         var patternBytes = 0
         /// The position of the last request that changed `topics`.
         var lastReport: Position = (0, 0)
-        /// The events that the listener has not acknowledged. `acknowledged` is the number of events before them.
+        /// The events that the listener has not acknowledged. `acknowledgedCount` is the number of events before them.
         var events: [Event] = []
-        var acknowledged: UInt64 = 0
+        var acknowledgedCount: UInt64 = 0
         var eventBytes = 0
-        var poll: (due: UInt64, reply: (ApplicationReply) -> Void)?
+        var openPoll: (due: UInt64, reply: (ApplicationReply) -> Void)?
         var respondedAt: UInt64?
         /// The end of the previous leadership, if the open poll asks to resume the events from there.
-        var requestedEnd: LeadershipEnd?
-        var resumedEnd: LeadershipEnd?
+        var requestedResumePoint: EndedLeadership?
+        /// The end of the leadership from which the session has actually resumed the events.
+        var actualResumePoint: EndedLeadership?
         /// Whether the session gets all keyspace events. True from a resumption until the listener has reported its
         /// subscriptions.
-        var takesAllEvents = false
+        var receivesAllEvents = false
 
-        var isSubscribed: Bool { takesAllEvents || !topics.isEmpty }
+        var isSubscribed: Bool { receivesAllEvents || !topics.isEmpty }
 
         init(sender: UInt64, id: UInt64, now: UInt64) {
             self.sender = sender
@@ -43,16 +44,17 @@ final class Listeners {
 
     /// How long a poll is held open, in milliseconds.
     static let pollMilliseconds: UInt64 = 500
-    private static let silenceMilliseconds: UInt64 = 3_000
+    /// The time without a message from a listener after which its session expires.
+    private static let sessionTimeoutMilliseconds: UInt64 = 3_000
     /// The time within which a healthy listener polls again.
     private static let roundTripMilliseconds: UInt64 = 150
     /// The size limit of a session's unacknowledged events. A listener that is further behind loses its session and
     /// these events.
     private static let maximumEventBytes = 32 << 20
-    private static let replyBytes = 4 << 20
+    private static let pollReplyBytes = 4 << 20
     /// The maximum number of byte comparisons for matching one group commit's messages against patterns on the event
     /// loop.
-    private static let matchingSteps = 4 << 20
+    private static let maximumMatchingSteps = 4 << 20
 
     /// The sessions. There is one for each node, so a linear search is fast.
     private var sessions: [Session] = []
@@ -73,21 +75,21 @@ final class Listeners {
     /// Whether any listener may want keyspace events, including a listener that has not connected yet.
     var expectsEvents: Bool { earlyEvents.events != nil || hasSubscriptions }
     /// Whether a listener has more events waiting than its next two polls can return.
-    var isCongested: Bool { sessions.contains { $0.eventBytes > 2 * Self.replyBytes } }
+    var isCongested: Bool { sessions.contains { $0.eventBytes > 2 * Self.pollReplyBytes } }
 
     /// Whether `stop` could deliver the remaining events to each listener that has subscribers. A listener that has not
     /// polled again for a while is probably gone, and is ignored.
     func isCaughtUp(now: UInt64) -> Bool {
         sessions.allSatisfy { session in
             guard session.isSubscribed else { return true }
-            return session.poll == nil
+            return session.openPoll == nil
                 ? now >= (session.respondedAt ?? session.seenAt) + Self.roundTripMilliseconds : session.events.isEmpty
         }
     }
 
     /// Keeps the listener's session alive, or starts one, and returns the session's ID.
     @discardableResult
-    func touch(_ sender: UInt64, now: UInt64) -> UInt64 { session(of: sender, now: now).id }
+    func refreshSession(_ sender: UInt64, now: UInt64) -> UInt64 { session(of: sender, now: now).id }
 
     private func session(of sender: UInt64, now: UInt64) -> Session {
         if let session = sessions.first(where: { $0.sender == sender }) {
@@ -108,15 +110,15 @@ final class Listeners {
         let session = session(of: sender, now: now)
         guard position >= session.lastReport else { return }
         session.lastReport = position
-        for (topic, clients) in changes { set(topic, clients: clients, in: session) }
+        for (topic, clients) in changes { setSubscribers(topic, count: clients, in: session) }
     }
 
-    private func set(_ topic: Topic, clients: Int, in session: Session) {
+    private func setSubscribers(_ topic: Topic, count: Int, in session: Session) {
         let previous =
-            clients > 0 ? session.topics.updateValue(clients, forKey: topic) : session.topics.removeValue(forKey: topic)
+            count > 0 ? session.topics.updateValue(count, forKey: topic) : session.topics.removeValue(forKey: topic)
         guard topic.isPattern else { return }
-        let (before, total) = (session.patterns.count, (patterns[topic.name] ?? 0) + clients - (previous ?? 0))
-        session.patterns[topic.name] = clients > 0 ? Glob(topic.name) : nil
+        let (before, total) = (session.patterns.count, (patterns[topic.name] ?? 0) + count - (previous ?? 0))
+        session.patterns[topic.name] = count > 0 ? Glob(topic.name) : nil
         session.patternBytes += (session.patterns.count - before) * (topic.name.count + 16)
         patterns[topic.name] = total > 0 ? total : nil
     }
@@ -132,9 +134,12 @@ final class Listeners {
             let event = Event.message(channel: channel, message)
             earlyEvents.add(event)
             for session in sessions {
-                if session.topics[topic] == nil, !(session.takesAllEvents && event.isKeyspaceEvent) {
+                if session.topics[topic] == nil, !(session.receivesAllEvents && event.isKeyspaceEvent) {
                     steps += session.patternBytes * (channel.count + 1)
-                    guard session.patterns.values.contains(where: { steps > Self.matchingSteps || $0.matches(channel) })
+                    guard
+                        session.patterns.values.contains(where: {
+                            steps > Self.maximumMatchingSteps || $0.matches(channel)
+                        })
                     else { continue }
                 }
                 add(event, to: session)
@@ -164,25 +169,28 @@ final class Listeners {
         _ poll: Poll, from sender: UInt64, isLocal: Bool, now: UInt64, reply: @escaping (ApplicationReply) -> Void
     ) {
         let session = session(of: sender, now: now)
-        session.poll?.reply(.unknown)
-        session.address = ListenerAddress(address: poll.address, isAtLeader: isLocal)
-        session.requestedEnd = poll.session == session.id ? nil : poll.resumesAfter
-        guard poll.session == session.id else { return session.poll = (now, reply) }
-        if poll.resumesAfter == nil { session.takesAllEvents = false }
-        let count = Int(min(poll.received - min(poll.received, session.acknowledged), UInt64(session.events.count)))
+        session.openPoll?.reply(.unknown)
+        session.address = ListenerAddress(address: poll.address, isOnLeaderNode: isLocal)
+        session.requestedResumePoint = poll.session == session.id ? nil : poll.resumesAfter
+        guard poll.session == session.id else { return session.openPoll = (now, reply) }
+        if poll.resumesAfter == nil { session.receivesAllEvents = false }
+        let count = Int(
+            min(
+                poll.receivedEventCount - min(poll.receivedEventCount, session.acknowledgedCount),
+                UInt64(session.events.count)))
         session.eventBytes -= session.events[..<count].reduce(0) { $0 + $1.bytes }
         session.events.removeFirst(count)
-        session.acknowledged += UInt64(count)
-        session.poll = (now + Self.pollMilliseconds, reply)
+        session.acknowledgedCount += UInt64(count)
+        session.openPoll = (now + Self.pollMilliseconds, reply)
     }
 
     /// Responds to the open polls that have events, or have been held for long enough.
     func respondToPolls(of host: any ApplicationHost) {
         for session in sessions {
-            guard let poll = session.poll, host.now >= poll.due || !session.events.isEmpty else { continue }
+            guard let poll = session.openPoll, host.now >= poll.due || !session.events.isEmpty else { continue }
             // Keep the poll open, because the closing leader needs an open poll to send its last response.
-            if session.events.isEmpty, host.isClosing { continue }
-            if let end = session.requestedEnd, session.respondedAt == nil {
+            if session.events.isEmpty, host.isSteppingDown { continue }
+            if let end = session.requestedResumePoint, session.respondedAt == nil {
                 let follows = host.directlyFollows(end)
                 if follows == nil, host.now < poll.due + Self.pollMilliseconds { continue }
                 if follows == true { resume(session, after: end) }
@@ -195,38 +203,38 @@ final class Listeners {
     /// Resumes the previous leadership's event stream by starting the session with the early events. The early events
     /// replace the session's keyspace events, because they already include any events that a new subscription has
     /// added.
-    private func resume(_ session: Session, after end: LeadershipEnd) {
+    private func resume(_ session: Session, after end: EndedLeadership) {
         guard let events = earlyEvents.events else { return }
         session.events = events + session.events.filter { !$0.isKeyspaceEvent }
         session.eventBytes = session.events.reduce(0) { $0 + $1.bytes }
-        (session.resumedEnd, session.takesAllEvents) = (end, true)
+        (session.actualResumePoint, session.receivesAllEvents) = (end, true)
     }
 
-    private func respond(_ session: Session, end: LeadershipEnd?) {
+    private func respond(_ session: Session, end: EndedLeadership?) {
         var bytes = 0
         let events = session.events.prefix { event in
             defer { bytes += event.bytes }
-            return bytes < Self.replyBytes
+            return bytes < Self.pollReplyBytes
         }
         let pollReply = PollReply(
-            session: session.id, offset: session.acknowledged, events: Array(events),
+            session: session.id, offset: session.acknowledgedCount, events: Array(events),
             listeners: sessions.compactMap(\.address),
-            isResumed: session.resumedEnd != nil && session.resumedEnd == session.requestedEnd,
-            end: events.count == session.events.count ? end : nil)
-        session.poll.take()?.reply(.response(pollReply.encoded))
+            isResumed: session.actualResumePoint != nil && session.actualResumePoint == session.requestedResumePoint,
+            leadershipEnd: events.count == session.events.count ? end : nil)
+        session.openPoll.take()?.reply(.response(pollReply.encoded))
     }
 
     /// Ends the sessions of listeners that are inactive or too far behind, and returns the IDs of those listeners.
     func expire(now: UInt64) -> Set<UInt64> {
         earlyEvents.expire(now: now)
         let ended = sessions.filter {
-            now >= $0.seenAt + Self.silenceMilliseconds || $0.eventBytes > Self.maximumEventBytes
+            now >= $0.seenAt + Self.sessionTimeoutMilliseconds || $0.eventBytes > Self.maximumEventBytes
         }
         for session in ended {
             // Discard the early events, because a new session of the same listener would deliver them again.
-            if session.resumedEnd != nil { earlyEvents.discard() }
-            for name in session.patterns.keys { set(Topic(name, isPattern: true), clients: 0, in: session) }
-            session.poll?.reply(.unknown)
+            if session.actualResumePoint != nil { earlyEvents.discard() }
+            for name in session.patterns.keys { setSubscribers(Topic(name, isPattern: true), count: 0, in: session) }
+            session.openPoll?.reply(.unknown)
         }
         sessions.removeAll { session in ended.contains { $0 === session } }
         return Set(ended.map(\.sender))
@@ -235,8 +243,8 @@ final class Listeners {
     /// Completes all open polls at the end of the leadership.
     /// - Parameter end: set if the sessions have all events of the leadership, so that they can resume at the next
     ///   leader.
-    func stop(at end: LeadershipEnd?) {
+    func stop(at end: EndedLeadership?) {
         for session in sessions where end != nil { respond(session, end: end) }
-        for session in sessions { session.poll.take()?.reply(.refused(.notLeader(leader: nil))) }
+        for session in sessions { session.openPoll.take()?.reply(.rejected(.notLeader(leader: nil))) }
     }
 }

@@ -9,9 +9,9 @@ final class Maintenance {
     private let replica: LeaderReplica
     private let jobs: JobRunner
     private let writeSets: WriteSetDriver
-    private var reclaiming = ReclaimSchedule()
+    private var reclaimSchedule = ReclaimSchedule()
     private var renewals = ScriptRenewals()
-    private var restores = RestoreDetector()
+    private var restoreDetector = RestoreDetector()
 
     init(
         host: any ApplicationHost, layout: KeyLayout, replica: LeaderReplica, jobs: JobRunner, writeSets: WriteSetDriver
@@ -28,9 +28,9 @@ final class Maintenance {
     func startDueJob(onRestore: @escaping (Bytes?) -> Void) -> Bool {
         // Skip the restore check while a write set is waiting for disk space: deleting a key that has a pending write
         // changes the root too, and `WriteSetDriver` detects a restore during that time.
-        if restores.isDue(now: host.now), writeSets.pending == nil {
+        if restoreDetector.isDue(now: host.now), writeSets.pendingWrites == nil {
             checkForRestore(onRestore)
-        } else if replica.isComplete, reclaiming.isDue(now: host.now) {
+        } else if replica.isComplete, reclaimSchedule.isDue(now: host.now) {
             reclaim()
         } else if renewals.isDue(now: host.now) {
             renewScripts()
@@ -41,24 +41,24 @@ final class Maintenance {
     }
 
     /// Records the background work that a group commit has created.
-    func note(_ keyspace: Keyspace, after outcome: Outcome, isWrite: Bool) {
-        reclaiming.expectTasks(of: keyspace, after: outcome, now: host.now, wall: host.wall)
+    func noteGroupCommit(_ keyspace: Keyspace, after outcome: Outcome, isWrite: Bool) {
+        reclaimSchedule.noteTasks(of: keyspace, after: outcome, now: host.now, wallMilliseconds: host.wallMilliseconds)
         renewals.add(keyspace.scriptsToRenew)
-        if isWrite, keyspace.records.isWritten(layout.root) { restores.expectOwnChange() }
+        if isWrite, keyspace.records.isWritten(layout.rootKey) { restoreDetector.resetBaseline() }
     }
 
     /// Restarts the reclaimer. Call this after changes that may have added arbitrary reclaim tasks.
-    func restart() { reclaiming = ReclaimSchedule() }
+    func restartReclaimer() { reclaimSchedule = ReclaimSchedule() }
 
     private func checkForRestore(_ onRestore: @escaping (Bytes?) -> Void) {
         let source = replica.makeSourceWithoutScans()
         var root: Result<Record?, any Error> = .success(nil)
-        let read: () -> Transaction? = { [key = layout.root] in
+        let read: () -> Transaction? = { [key = layout.rootKey] in
             root = Result { try source.read([key]).first ?? nil }
             return nil
         }
         let finish: () -> Void = { [self] in
-            guard restores.hasChanged(root.map { $0?.version }, now: host.now) else { return }
+            guard restoreDetector.hasChanged(root.map { $0?.version }, now: host.now) else { return }
             onRestore((try? root.get())?.value)
         }
         if host.areReadsSlow { return jobs.offload(source, read) { _ in finish() } }
@@ -76,7 +76,9 @@ final class Maintenance {
             try step()
             return view.keyspace.records.writes.isEmpty ? nil : try Transaction(view.keyspace, over: view.pending)
         } completion: { [self] result in
-            if case .failure(LeaderSource.Interruption.needsWriteSet) = result { writeSets.noteMarker(now: host.now) }
+            if case .failure(LeaderSource.Interruption.needsWriteSet) = result {
+                writeSets.scheduleRootRead(now: host.now)
+            }
             guard case .success(let outcome) = result else { return completion(false, nil) }
             switch outcome {
             case nil, .transacted(true, _): completion(true, outcome)
@@ -87,14 +89,20 @@ final class Maintenance {
 
     private func reclaim() {
         let view = replica.makeView()
-        var (reclaimer, hasMore) = (reclaiming.begin(in: view.keyspace, now: host.now), false)
+        var (reclaimer, hasMore) = (reclaimSchedule.beginStep(in: view.keyspace, now: host.now), false)
         commit(in: view) {
             hasMore = try reclaimer.step(in: view.keyspace)
         } completion: { [self] hasSucceeded, outcome in
-            if let outcome { reclaiming.expectTasks(of: view.keyspace, after: outcome, now: host.now, wall: host.wall) }
-            if outcome == .refused(.full) { reclaiming.retryWithDeletes(now: host.now) }
+            if let outcome {
+                reclaimSchedule.noteTasks(
+                    of: view.keyspace, after: outcome, now: host.now, wallMilliseconds: host.wallMilliseconds)
+            }
+            if outcome == .rejected(.full) { reclaimSchedule.retryWithDeletes(now: host.now) }
             // After a failure, the advanced reclaimer is discarded, so that the step is repeated from its old position.
-            if hasSucceeded { reclaiming.finish(reclaimer, hasMore: hasMore, now: host.now, wall: host.wall) }
+            if hasSucceeded {
+                reclaimSchedule.finishStep(
+                    reclaimer, hasMore: hasMore, now: host.now, wallMilliseconds: host.wallMilliseconds)
+            }
         }
     }
 

@@ -13,7 +13,7 @@ final class Notifier {
 
     private let layout: KeyLayout
     private let listeners: Listeners
-    private let heldUntil: UInt64
+    private let expirationsHeldUntil: UInt64
     private var expirations: [Expiration] = []
     private var expirationBytes: Int = 0
     private var backlog: ArraySlice<Publication> = []
@@ -21,7 +21,7 @@ final class Notifier {
     private var hasGap = false
     /// Whether expirations were missed. This is a gap only if `expired` events are enabled.
     private var hasLostExpirations = false
-    private var droppedByHost: UInt64 = 0
+    private var droppedExpirationCount: UInt64 = 0
     /// The root's record, which holds the settings for keyspace events. It is known after the first group commit. Even
     /// a listener's report of its subscriptions runs in a group commit.
     var root: Bytes? {
@@ -32,7 +32,7 @@ final class Notifier {
     init(layout: KeyLayout, listeners: Listeners, now: UInt64) {
         self.layout = layout
         self.listeners = listeners
-        heldUntil = now + Self.holdMilliseconds
+        expirationsHeldUntil = now + Self.holdMilliseconds
     }
 
     var needsRoot: Bool { !isRootKnown && !expirations.isEmpty }
@@ -49,9 +49,9 @@ final class Notifier {
     /// Fetches the expirations from the host. This is the only method that may be called while the worker thread owns
     /// the listeners.
     func collectExpirations(from host: any ApplicationHost) {
-        let dropped = host.droppedExpirations
-        if exchange(&droppedByHost, with: dropped) != dropped { hasLostExpirations = true }
-        note(host.takeExpirations(tagged: layout.prefix))
+        let dropped = host.droppedExpirationCount
+        if exchange(&droppedExpirationCount, with: dropped) != dropped { hasLostExpirations = true }
+        bufferExpirations(host.takeExpirations(tagged: layout.prefix))
     }
 
     /// Records a gap. Call this if a group commit's outcome is unknown. If it has taken effect, its resent batches get
@@ -61,9 +61,9 @@ final class Notifier {
     /// Records that expirations were missed. Call this if keys may have expired without the store noticing.
     func noteLostExpirations() { hasLostExpirations = true }
 
-    private func note(_ expired: [Expiration]) {
+    private func bufferExpirations(_ expired: [Expiration]) {
         for expiration in expired {
-            guard expirationBytes < Expiration.maximumBytes else { return hasLostExpirations = true }
+            guard expirationBytes < Expiration.maximumQueueBytes else { return hasLostExpirations = true }
             expirations.append(expiration)
             expirationBytes += expiration.bytes
         }
@@ -74,29 +74,29 @@ final class Notifier {
     func publishResults(of keyspace: Keyspace, now: UInt64) {
         let records: RecordSet = keyspace.records
         if !expirations.isEmpty, let events = ExpiryEvents(root: keyspace.initialRoot, layout: layout) {
-            var later: [Expiration] = []
+            var deferredExpirations: [Expiration] = []
             for expiration in takeExpirations() {
                 let isWritten: Bool = records.isWritten(expiration.key)
-                if expiration.expiresAt <= records.now, isWritten || now >= heldUntil {
+                if expiration.expiresAt <= records.now, isWritten || now >= expirationsHeldUntil {
                     enqueue(expiration, events)
                 } else if !isWritten || records.writtenValue(of: expiration.key)?.expiresAt == expiration.expiresAt {
                     // Keep the expiration for later. The remaining expirations are dropped, because clients saw the
                     // record replaced before it expired.
-                    later.append(expiration)
+                    deferredExpirations.append(expiration)
                 }
             }
-            note(later)
+            bufferExpirations(deferredExpirations)
         } else if !expirations.isEmpty {
             _ = takeExpirations()
         }
-        root = records.writtenValue(of: layout.root)?.bytes ?? keyspace.initialRoot
+        root = records.writtenValue(of: layout.rootKey)?.bytes ?? keyspace.initialRoot
         if keyspace.outbox.hasOverflowed { hasGap = true }
         for publication in keyspace.outbox.publications { enqueue(publication) }
     }
 
     /// Queues the events of expired keys. Call this between group commits.
     func publishExpirations(now: UInt64) {
-        guard !expirations.isEmpty, now >= heldUntil, isRootKnown || !listeners.expectsEvents else { return }
+        guard !expirations.isEmpty, now >= expirationsHeldUntil, isRootKnown || !listeners.expectsEvents else { return }
         let expired: [Expiration] = takeExpirations()
         guard let events = ExpiryEvents(root: root, layout: layout) else { return }
         for expiration in expired { enqueue(expiration, events) }
@@ -113,12 +113,12 @@ final class Notifier {
         // Delivery pauses while a listener is behind, but resumes if the backlog grows too large. The slow listener
         // then loses its session, instead of all listeners losing their events.
         let isPaused: Bool = listeners.isCongested && backlogBytes < Publication.maximumBytes / 2
-        var allowance: Int = isPaused ? 0 : Self.sliceBytes
+        var remainingBytes: Int = isPaused ? 0 : Self.sliceBytes
         var messages: [(channel: Bytes, message: Bytes)] = []
-        while let next = backlog.first, allowance > 0 || !next.isEvent {
+        while let next = backlog.first, remainingBytes > 0 || !next.isEvent {
             backlog.removeFirst()
-            backlogBytes -= next.bytes
-            if next.isEvent { allowance -= next.bytes }
+            backlogBytes -= next.memoryBytes
+            if next.isEvent { remainingBytes -= next.memoryBytes }
             messages += next.messages
         }
         // Release the storage, because an empty `ArraySlice` still retains the removed elements.
@@ -141,6 +141,6 @@ final class Notifier {
     private func enqueue(_ publication: Publication) {
         guard backlogBytes < Publication.maximumBytes else { return hasGap = hasGap || publication.isEvent }
         backlog.append(publication)
-        backlogBytes += publication.bytes
+        backlogBytes += publication.memoryBytes
     }
 }

@@ -6,12 +6,12 @@ struct OpenPolls {
     private final class Poll {
         let sender: UInt64
         /// When the poll is rejected, in milliseconds.
-        let due: UInt64
+        let deadline: UInt64
         var reply: ((ApplicationReply) -> Void)?
 
-        init(sender: UInt64, due: UInt64, reply: @escaping (ApplicationReply) -> Void) {
+        init(sender: UInt64, deadline: UInt64, reply: @escaping (ApplicationReply) -> Void) {
             self.sender = sender
-            self.due = due
+            self.deadline = deadline
             self.reply = reply
         }
     }
@@ -23,13 +23,13 @@ struct OpenPolls {
     mutating func track(_ reply: @escaping (ApplicationReply) -> Void, of sender: UInt64, now: UInt64) -> (
         ApplicationReply
     ) -> Void {
-        let poll: Poll = Poll(sender: sender, due: now + 2 * Listeners.pollMilliseconds, reply: reply)
+        let poll: Poll = Poll(sender: sender, deadline: now + 2 * Listeners.pollMilliseconds, reply: reply)
         polls.removeAll { $0.sender == sender }
         polls.append(poll)
         return { poll.reply.take()?($0) }
     }
 
     mutating func rejectOverdue(now: UInt64) {
-        while let poll = polls.first, now >= poll.due { polls.removeFirst().reply.take()?(.refused(.overloaded)) }
+        while let poll = polls.first, now >= poll.deadline { polls.removeFirst().reply.take()?(.rejected(.overloaded)) }
     }
 }

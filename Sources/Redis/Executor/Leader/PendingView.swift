@@ -8,32 +8,33 @@ final class PendingView: RecordSource {
     private let pending: PendingWrites
     private let base: any RecordSource
     private let layout: KeyLayout
-    private let wall: UInt64
+    private let wallMilliseconds: UInt64
     private var root: (version: Version, marker: WriteSetMarker)?
 
-    init(_ pending: PendingWrites, over base: any RecordSource, in layout: KeyLayout, wall: UInt64) {
+    init(_ pending: PendingWrites, over base: any RecordSource, in layout: KeyLayout, wallMilliseconds: UInt64) {
         self.pending = pending
         self.base = base
         self.layout = layout
-        self.wall = wall
+        self.wallMilliseconds = wallMilliseconds
     }
 
     /// Whether the key has a pending write. Valid only for a key that has been read.
-    func isPending(_ key: Key) -> Bool { write(of: key) != nil }
+    func isPending(_ key: Key) -> Bool { pendingWrite(of: key) != nil }
 
     /// Adjusts a transaction's writes so that the `WriteSetMarker` stays in the root record. A write to the root goes
     /// into the marker, and the marker records which pending writes are superseded. An uncommitted marker is rewritten
     /// with every write, so that a delayed transaction cannot commit it afterwards.
     func keepingMarker(in writes: [WriteSet.Write]) throws -> [WriteSet.Write] {
         var marker: WriteSetMarker = try loadRoot().marker
-        let others: [WriteSet.Write] = writes.filter { $0.key != layout.root }
-        let superseded: [PendingWrites.Write] = others.compactMap { write(of: $0.key) }
-        guard others.count < writes.count || !superseded.isEmpty || marker.steps.isEmpty && !writes.isEmpty else {
+        let nonRootWrites: [WriteSet.Write] = writes.filter { $0.key != layout.rootKey }
+        let superseded: [PendingWrites.Write] = nonRootWrites.compactMap { pendingWrite(of: $0.key) }
+        guard nonRootWrites.count < writes.count || !superseded.isEmpty || marker.steps.isEmpty && !writes.isEmpty
+        else {
             return writes
         }
         for write in superseded { marker.supersede(write: write.index, of: write.step) }
-        if let written = writes.first(where: { $0.key == layout.root }) { marker.root = written.value?.bytes }
-        return others + [(layout.root, RecordSet.Value(marker.stored))]
+        if let written = writes.first(where: { $0.key == layout.rootKey }) { marker.root = written.value?.bytes }
+        return nonRootWrites + [(layout.rootKey, RecordSet.Value(marker.encoded))]
     }
 
     func willWork(total: Int) throws { try base.willWork(total: total) }
@@ -43,8 +44,8 @@ final class PendingView: RecordSource {
         // WATCH needs a version that differs from the version of every stored record and of every other write set.
         let version: Version = Version(ballot: Ballot(counter: 0, node: NodeID(0)), sequence: marker.id)
         return try zip(keys, base.read(keys)).map { key, record in
-            if key == layout.root { return Record(key: key, version: rootVersion, value: marker.visibleRoot) }
-            guard let write = write(of: key) else { return record }
+            if key == layout.rootKey { return Record(key: key, version: rootVersion, value: marker.visibleRoot) }
+            guard let write = pendingWrite(of: key) else { return record }
             return write.value.map { Record(key: key, version: version, value: $0.bytes, expiresAt: $0.expiresAt) }
         }
     }
@@ -56,16 +57,16 @@ final class PendingView: RecordSource {
             !key.bytes.lexicographicallyPrecedes(prefix) && after.map { key > $0 } ?? true
         }
         let writes: ArraySlice<PendingWrites.Write> = following.prefix(limit).prefix { $0.key.hasPrefix(prefix) }
-        let reach: Key? = [page.reach, writes.count == limit ? writes.last?.key : nil].compactMap { $0 }.min()
+        let pageEnd: Key? = [page.reach, writes.count == limit ? writes.last?.key : nil].compactMap { $0 }.min()
         let live: [Key] = writes.filter {
-            marker.isPending(write: $0.index, of: $0.step) && $0.value?.isLive(at: wall) == true
+            marker.isPending(write: $0.index, of: $0.step) && $0.value?.isLive(at: wallMilliseconds) == true
         }.map(\.key)
         let keys: [Key] = (page.keys.filter { !isPending($0) } + live).sorted()
-            .filter { key in reach.map { key <= $0 } ?? true }
-        return keys.count > limit ? (Array(keys[..<limit]), keys[limit - 1]) : (keys, reach)
+            .filter { key in pageEnd.map { key <= $0 } ?? true }
+        return keys.count > limit ? (Array(keys[..<limit]), keys[limit - 1]) : (keys, pageEnd)
     }
 
-    private func write(of key: Key) -> PendingWrites.Write? {
+    private func pendingWrite(of key: Key) -> PendingWrites.Write? {
         pending.write(of: key).flatMap { root?.marker.isPending(write: $0.index, of: $0.step) == true ? $0 : nil }
     }
 
@@ -73,8 +74,8 @@ final class PendingView: RecordSource {
     /// reads were based on.
     private func loadRoot() throws -> (version: Version, marker: WriteSetMarker) {
         if let root { return root }
-        guard let record = try base.read([layout.root]).first ?? nil,
-            let marker = record.value.flatMap(WriteSetMarker.init(stored:)), pending.covers(marker)
+        guard let record = try base.read([layout.rootKey]).first ?? nil,
+            let marker = record.value.flatMap(WriteSetMarker.init(encoded:)), pending.hasRemainingSteps(marker)
         else { throw LeaderSource.Interruption.needsWriteSet }
         root = (record.version, marker)
         return (record.version, marker)

@@ -27,7 +27,8 @@ final class PendingWrites {
         writes = unsorted.sorted { $0.key < $1.key }
     }
 
-    func covers(_ marker: WriteSetMarker) -> Bool {
+    /// Whether these are the writes of the marker's write set, and include every step that remains to be applied.
+    func hasRemainingSteps(_ marker: WriteSetMarker) -> Bool {
         marker.id == id && marker.steps.isEmpty == steps.isEmpty && marker.remainingSteps.allSatisfy(steps.contains)
     }
 

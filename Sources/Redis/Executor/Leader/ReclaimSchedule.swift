@@ -13,47 +13,51 @@ struct ReclaimSchedule {
     private static let minimumDelay: UInt64 = 50
     /// The number of delete-only steps after a full disk has rejected a step. The step after them tries to write tasks
     /// again.
-    private static let stepsOnFullDisk = 20
+    private static let deleteOnlyStepCount = 20
 
     private var reclaimer = Reclaimer()
     private var dueAt: UInt64 = 0
-    private var begunAt: UInt64 = 0
+    private var stepStartedAt: UInt64 = 0
     /// When the earliest newly written task is due. It is separate from `dueAt`, because a pass through the task queue
     /// that is in progress may already be past the task's key.
     private var newTaskDueAt = UInt64.max
     /// The earliest time at which the next step may start.
     private var pausedUntil: UInt64 = 0
-    private var deletingSteps = 0
+    private var remainingDeleteOnlySteps = 0
 
     func isDue(now: UInt64) -> Bool { now >= max(min(dueAt, newTaskDueAt), pausedUntil) }
 
     /// Notes the tasks that a transaction may have written.
-    mutating func expectTasks(of keyspace: Keyspace, after outcome: Outcome, now: UInt64, wall: UInt64) {
+    mutating func noteTasks(of keyspace: Keyspace, after outcome: Outcome, now: UInt64, wallMilliseconds: UInt64) {
         // Accept the garbage only on success. After an unknown outcome, the collection may still exist and may be
         // renamed later, so its pages must stay.
-        if case .transacted(true, _) = outcome { reclaimer.unrecorded.add(keyspace.unrecordedGarbage) }
-        guard let due = keyspace.earliestTaskDue else { return }
-        newTaskDueAt = min(newTaskDueAt, now + min(max(due - min(due, wall), Self.minimumDelay), Self.idleInterval))
+        if case .transacted(true, _) = outcome { reclaimer.unrecordedGarbage.add(keyspace.unrecordedGarbage) }
+        guard let due = keyspace.earliestTaskDueAt else { return }
+        newTaskDueAt = min(
+            newTaskDueAt, now + min(max(due - min(due, wallMilliseconds), Self.minimumDelay), Self.idleInterval))
     }
 
-    mutating func begin(in keyspace: Keyspace, now: UInt64) -> Reclaimer {
-        keyspace.isFullDiskMode = deletingSteps > 0
-        deletingSteps = max(deletingSteps - 1, 0)
-        (begunAt, pausedUntil) = (now, now + Self.retryDelay)
+    /// Prepares a step, and returns a copy of the reclaimer to run it with. `finishStep` adopts the copy if the step
+    /// succeeds.
+    mutating func beginStep(in keyspace: Keyspace, now: UInt64) -> Reclaimer {
+        keyspace.isFullDiskMode = remainingDeleteOnlySteps > 0
+        remainingDeleteOnlySteps = max(remainingDeleteOnlySteps - 1, 0)
+        (stepStartedAt, pausedUntil) = (now, now + Self.retryDelay)
         if reclaimer.isAtStart, now >= newTaskDueAt { (dueAt, newTaskDueAt) = (now, .max) }
         return reclaimer
     }
 
     /// Switches to delete-only steps. Call this if a full disk has rejected the step.
     mutating func retryWithDeletes(now: UInt64) {
-        (deletingSteps, pausedUntil) = (Self.stepsOnFullDisk, now + Self.minimumDelay)
+        (remainingDeleteOnlySteps, pausedUntil) = (Self.deleteOnlyStepCount, now + Self.minimumDelay)
     }
 
     /// Adopts the reclaimer's new state, and schedules the next step. Call this once the step's deletes are committed.
-    mutating func finish(_ advanced: Reclaimer, hasMore: Bool, now: UInt64, wall: UInt64) {
+    mutating func finishStep(_ advanced: Reclaimer, hasMore: Bool, now: UInt64, wallMilliseconds: UInt64) {
         reclaimer = advanced
-        pausedUntil = now + max(hasMore ? Self.minimumDelay : Self.retryDelay, 4 * (now - begunAt))
-        let delay = advanced.nextDue.map { min($0 - min($0, wall), Self.idleInterval) } ?? Self.idleInterval
+        pausedUntil = now + max(hasMore ? Self.minimumDelay : Self.retryDelay, 4 * (now - stepStartedAt))
+        let delay =
+            advanced.nextDueAt.map { min($0 - min($0, wallMilliseconds), Self.idleInterval) } ?? Self.idleInterval
         dueAt = hasMore ? now : now + delay
     }
 }

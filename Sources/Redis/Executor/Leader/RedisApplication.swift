@@ -15,7 +15,7 @@ package final class RedisApplication: PartitionApplication {
 
     /// The maximum size of a message that is decoded on the event loop. A longer message may have so many arguments
     /// that decoding it would stall the loop.
-    private static let inlineBytes: Int = 512 << 10
+    private static let maximumEventLoopBytes: Int = 512 << 10
 
     private let host: any ApplicationHost
     private let settings: Settings
@@ -33,7 +33,7 @@ package final class RedisApplication: PartitionApplication {
     }
 
     package func receive(_ request: [UInt8], isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {
-        guard request.count > Self.inlineBytes else {
+        guard request.count > Self.maximumEventLoopBytes else {
             return receive(try? ListenerMessage(decoding: request), isLocal: isLocal, reply: reply)
         }
         decodeOnWorker([request], isLocal: isLocal, reply: reply)
@@ -49,29 +49,29 @@ package final class RedisApplication: PartitionApplication {
             while !parts.isEmpty { bytes += parts.removeFirst() }
             message = try? ListenerMessage(decoding: bytes)
         } then: { [self] in
-            guard !isStopped else { return reply(.refused(.notLeader(leader: nil))) }
+            guard !isStopped else { return reply(.rejected(.notLeader(leader: nil))) }
             receive(message.take(), isLocal: isLocal, reply: reply)
         }
     }
 
     private func receive(_ message: ListenerMessage?, isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {
-        guard let message, let executor = executor(of: message.database) else { return reply(.refused(.failed)) }
+        guard let message, let executor = executor(of: message.database) else { return reply(.rejected(.failed)) }
         guard case .part(let part) = message.body else {
             return executor.receive(message, isLocal: isLocal, reply: reply)
         }
         switch upload.add(part, from: message.sender, now: host.now) {
         case .incomplete: reply(.response([]))
         case .complete(let parts): decodeOnWorker(parts, isLocal: isLocal, reply: reply)
-        case .rejected(let refusal): reply(.refused(refusal))
+        case .rejected(let rejection): reply(.rejected(rejection))
         }
     }
 
     package func advance() {
-        upload.expire(now: host.now)
+        upload.dropIfIdle(now: host.now)
         for entry in executors { entry.executor.advance() }
     }
 
-    package var delaysHandOver: Bool { executors.contains { $0.executor.delaysHandOver } }
+    package var delaysLeadershipTransfer: Bool { executors.contains { $0.executor.delaysHandOver } }
 
     package func stop() {
         isStopped = true
@@ -81,7 +81,7 @@ package final class RedisApplication: PartitionApplication {
 
     private func executor(of database: String) -> Executor? {
         if let entry = executors.first(where: { $0.database == database }) { return entry.executor }
-        guard let layout = KeyLayout(database: database), host.holds(layout.root) else { return nil }
+        guard let layout = KeyLayout(database: database), host.ownsKey(layout.rootKey) else { return nil }
         let executor = Executor(host: host, layout: layout, settings: settings, seed: random.next())
         executors.append((database, executor))
         return executor

@@ -14,19 +14,19 @@ struct RequestRunner {
     private static let resendMemoryDivisor: Int = 8
     /// Such a request gets this multiple of its own size as additional memory, which covers a record for each of its
     /// keys.
-    private static let argumentFactor: Int = 6
-    private static let prefetchedSteps: Int = 256
+    private static let resendSizeFactor: Int = 6
+    private static let prefetchBatchSize: Int = 256
 
     let keyspace: Keyspace
     let environment: Environment
     /// The monotonic time in milliseconds.
     let now: UInt64
     /// The keys whose wait queue has changed.
-    var targets: [WaitList.Target] = []
+    var changedTargets: [WaitList.Target] = []
     /// The keys whose wait queue a waiter has left.
     var vacatedTargets: [WaitList.Target] = []
     /// The index of the next request in its batch.
-    var index = 0
+    var requestIndex = 0
     /// Whether a full disk may still accept pops, trims and acknowledgements.
     var allowsRemovals = true
     /// Whether the group commit has a pop, trim or acknowledgement that stores values on a full disk.
@@ -45,33 +45,34 @@ struct RequestRunner {
         let records = keyspace.records
         records.beginNextRequest()
         let limit: Int = records.limits.memoryBytes
-        let memory: Int? =
-            request.hasLostLeader
-            ? min(limit / Self.resendMemoryDivisor + Self.argumentFactor * request.bytes, limit) : nil
-        if let memory { records.budget.limitMemory(to: memory) }
+        let reducedMemoryLimit: Int? =
+            request.wasInFlightAtLeaderFailure
+            ? min(limit / Self.resendMemoryDivisor + Self.resendSizeFactor * request.bytes, limit) : nil
+        if let reducedMemoryLimit { records.budget.limitMemory(to: reducedMemoryLimit) }
         let context = CommandContext(
             keyspace: keyspace, environment: environment, database: request.database, version: request.version)
-        context.mayWrite = request.isWritePermitted && batch.mode != .reads
+        context.hasWritePermission = request.isWritePermitted && batch.mode != .reads
         context.encodesReplies = true
-        let earlierPublications: Int = keyspace.outbox.count
+        let publicationCountBefore: Int = keyspace.outbox.count
         let failure: CommandError
         do {
             let response = try respond(to: request, from: sender, in: batch, context)
             let garbage = try UnrecordedGarbage(replacingTasksOf: keyspace)
             let hasEffect = records.hasRequestWritten || context.hasPublished
             let needsSpace = keyspace.isFullDiskMode && storesValues
-            if needsSpace, !(allowsRemovals && context.onlyRemoves) { throw CommandError.diskFull }
-            try check(response, hasEffect: hasEffect)
+            if needsSpace, !(allowsRemovals && context.hasStoredOnlyForRemovals) { throw CommandError.diskFull }
+            try checkReplySize(response, hasEffect: hasEffect)
             hasRemovals = hasRemovals || needsSpace
             keyspace.unrecordedGarbage.add(garbage)
             let reportsFlushes: Bool =
-                context.scriptFlushes != Flushes() && keyspace.level >= ClusterLevel.scriptFlushes
+                context.scriptFlushes != Flushes() && keyspace.clusterLevel >= ClusterLevel.scriptFlushes
             return (reportsFlushes ? .flushed(context.scriptFlushes, response) : response, hasEffect)
-        } catch let abort as CommandAbort where abort.exceedsWrites && isDiskFull {
-            let addsData = storesValues && !context.onlyRemoves
+        } catch let abort as CommandAbort where abort.exceedsWriteLimit && isDiskFull {
+            let addsData = storesValues && !context.hasStoredOnlyForRemovals
             failure = addsData ? .diskFull : .tooManyDeletes(limit: records.limits.writtenRecords)
         } catch let abort as CommandAbort {
-            failure = abort == memory.map(CommandAbort.tooMuchMemory) ? .suspected : abort.error
+            failure =
+                abort == reducedMemoryLimit.map(CommandAbort.tooMuchMemory) ? .suspectedOfLeaderFailure : abort.error
         } catch let error as CommandError {
             failure = error
         } catch is MalformedBytes {
@@ -79,19 +80,19 @@ struct RequestRunner {
             failure = CommandError("a stored record is corrupt; delete the key or restore it from a backup")
         }
         records.rollBackRequest()
-        keyspace.outbox.rollBack(to: earlierPublications)
+        keyspace.outbox.rollBack(to: publicationCountBefore)
         keyspace.invalidateRootCache()
         return (.reply(failure.reply.encoded(as: request.version)), false)
     }
 
-    private var isDiskFull: Bool { keyspace.isFullDiskMode || keyspace.pendingWriteSet != nil }
+    private var isDiskFull: Bool { keyspace.isFullDiskMode || keyspace.pendingWriteSetID != nil }
 
     /// Whether the request has written more than deletes and `ReclaimNote`s.
     private var storesValues: Bool {
         keyspace.records.hasRequestStoredValues { keyspace.storesTasksOnFullDisk && ReclaimNote.matches($0, $1) }
     }
 
-    private func check(_ response: Response, hasEffect: Bool) throws {
+    private func checkReplySize(_ response: Response, hasEffect: Bool) throws {
         let limit = hasEffect ? keyspace.records.limits.storedReplyBytes : CommandLimits.replyBytes
         guard response.bytes > limit else { return }
         throw CommandAbort.overLimit("\(hasEffect ? "writes and " : "")returns more than \(limit) bytes")
@@ -104,24 +105,26 @@ struct RequestRunner {
         case .responded(let reply):
             return .reply(reply)
         case .call(let call):
-            if let waiter = request.waiter { return try block(call, waiter, of: request, from: sender, context) }
+            if let waiter = request.waiter {
+                return try runBlockingCommand(call, waiter, of: request, from: sender, context)
+            }
             context.resumePosition = request.resumePosition
             let reply = try context.call(call.command, call.arguments)
-            let isIncremental = request.resumePosition != nil || context.continuation != nil
-            return isIncremental ? Self.part(reply, context) : .reply(try context.encode(reply))
+            let isIncremental = request.resumePosition != nil || context.nextResumePosition != nil
+            return isIncremental ? Self.partialResponse(reply, context) : .reply(try context.encode(reply))
         case .transaction(let steps, let watches):
-            return try transact(steps, watches, context)
+            return try runTransaction(steps, watches, context)
         case .watch(let keys):
             return .versions(
                 try keys.map { try keyspace.records.version(of: keyspace.storedKey($0, in: request.database)) })
         case .subscribe(let changes):
-            environment.listeners.subscribe(sender, changes, at: (batch.number, index), now: now)
+            environment.listeners.subscribe(sender, changes, at: (batch.number, requestIndex), now: now)
             keyspace.hasSubscribers = environment.listeners.expectsEvents
             return .reply([])
         }
     }
 
-    private func transact(_ steps: [Request.Step], _ watches: [Request.Watch], _ context: CommandContext) throws
+    private func runTransaction(_ steps: [Request.Step], _ watches: [Request.Watch], _ context: CommandContext) throws
         -> Response
     {
         let (database, version) = (context.database, context.version)
@@ -135,8 +138,8 @@ struct RequestRunner {
         var output = Bytes()
         output.appendHeader("*", Int64(steps.count))
         for (index, step) in steps.enumerated() where output.count <= CommandLimits.replyBytes {
-            if index > 0, index.isMultiple(of: Self.prefetchedSteps) {
-                try prefetch(steps[index...].prefix(Self.prefetchedSteps), in: context.database)
+            if index > 0, index.isMultiple(of: Self.prefetchBatchSize) {
+                try prefetch(steps[index...].prefix(Self.prefetchBatchSize), in: context.database)
             }
             switch step {
             case .responded(let reply): output += reply
@@ -159,7 +162,7 @@ struct RequestRunner {
         try keyspace.records.prefetch(keys, upTo: 1 << 20)
     }
 
-    private mutating func block(
+    private mutating func runBlockingCommand(
         _ call: Request.Call, _ waiter: Request.Waiter, of request: Request, from sender: UInt64,
         _ context: CommandContext
     ) throws -> Response {
@@ -167,31 +170,31 @@ struct RequestRunner {
         // Keep only the targets whose waiters compete for elements, which excludes XREAD's: a stream that has entries
         // is not ready for an XREAD that has already seen them.
         var vacated = environment.waitList.remove(id).filter(\.isContested)
-        targets += vacated
+        changedTargets += vacated
         defer { vacatedTargets += vacated }
         context.ticket = waiter.ticket
-        environment.yieldsToWaiters = !waiter.isLast
+        environment.yieldsToWaiters = !waiter.isFinalAttempt
         let reply = try context.call(call.command, call.arguments)
-        guard let wait = context.pendingWait, !waiter.isLast else { return .reply(try context.encode(reply)) }
+        guard let wait = context.pendingWait, !waiter.isFinalAttempt else { return .reply(try context.encode(reply)) }
         let ticket = waiter.ticket ?? environment.waitList.newTicket(wall: context.now)
         let awaited = wait.keys.map {
             WaitList.Target(database: context.database, key: $0, type: wait.type, group: wait.group)
         }
         try environment.waitList.add(id, ticket: ticket, targets: awaited, isReadOnly: !request.isWritePermitted)
-        targets += awaited.filter(\.isContested)
+        changedTargets += awaited.filter(\.isContested)
         vacated = []
-        let session = environment.listeners.touch(sender, now: now)
-        return .blocked(session: session, ticket: ticket, timeout: wait.timeout, retry: wait.retry)
+        let session = environment.listeners.refreshSession(sender, now: now)
+        return .blocked(session: session, ticket: ticket, timeout: wait.timeout, retry: wait.retryArguments)
     }
 
-    private static func part(_ reply: Reply, _ context: CommandContext) -> Response {
+    private static func partialResponse(_ reply: Reply, _ context: CommandContext) -> Response {
         switch reply {
         case .integer(let count):
-            return .partial(count: Int(count), elements: nil, next: context.continuation)
+            return .partial(count: Int(count), elements: nil, next: context.nextResumePosition)
         case .array(let items):
             var elements = Bytes()
             for item in items { item.write(to: &elements, as: context.version) }
-            return .partial(count: items.count, elements: elements, next: context.continuation)
+            return .partial(count: items.count, elements: elements, next: context.nextResumePosition)
         default:
             return .reply(reply.encoded(as: context.version))
         }
@@ -211,7 +214,7 @@ extension Response {
 }
 
 extension CommandError {
-    fileprivate static let suspected = CommandError(
+    fileprivate static let suspectedOfLeaderFailure = CommandError(
         code: "BUSY",
         "the command was not applied, because it needs much memory and a leader failed while running it; check the nodes' logs before repeating it"
     )

@@ -4,25 +4,25 @@ import KVProtocols
 /// restore writes over HTTP, so no command would wake the blocked clients or notify the reclaimer of the restored
 /// reclaim tasks. Times are in milliseconds.
 struct RestoreDetector {
-    private static let interval: UInt64 = 1_000
+    private static let checkInterval: UInt64 = 1_000
 
-    private var version: Version?
+    private var baselineVersion: Version?
     private var hasBaseline = false
-    private var dueAt: UInt64 = 0
+    private var nextCheckAt: UInt64 = 0
 
-    func isDue(now: UInt64) -> Bool { now >= dueAt }
+    func isDue(now: UInt64) -> Bool { now >= nextCheckAt }
 
     /// Discards the baseline, so that the executor's own write is not mistaken for a restore. Call this after a group
     /// commit that wrote the root.
-    mutating func expectOwnChange() { (hasBaseline, dueAt) = (false, 0) }
+    mutating func resetBaseline() { (hasBaseline, nextCheckAt) = (false, 0) }
 
     /// Returns whether the root's version differs from the baseline, and makes that version the new baseline.
     /// - Parameter root: the version of the root's record or tombstone.
     mutating func hasChanged(_ root: Result<Version?, any Error>, now: UInt64) -> Bool {
-        dueAt = now + Self.interval
+        nextCheckAt = now + Self.checkInterval
         // Ignore a read error, because commands report an unreadable root.
         guard case .success(let current) = root else { return false }
-        defer { (version, hasBaseline) = (current, true) }
-        return hasBaseline && current != version
+        defer { (baselineVersion, hasBaseline) = (current, true) }
+        return hasBaseline && current != baselineVersion
     }
 }

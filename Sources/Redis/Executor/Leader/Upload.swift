@@ -7,7 +7,7 @@ struct Upload {
     enum Progress {
         case incomplete
         case complete([Bytes])
-        case rejected(Refusal)
+        case rejected(OperationRejection)
     }
 
     /// Milliseconds after which an upload without a new part is dropped.
@@ -17,7 +17,7 @@ struct Upload {
     private var parts: [Bytes] = []
     private var expiresAt: UInt64 = 0
 
-    mutating func expire(now: UInt64) { if source != nil, now >= expiresAt { self = Upload() } }
+    mutating func dropIfIdle(now: UInt64) { if source != nil, now >= expiresAt { self = Upload() } }
 
     mutating func add(_ part: MessagePart, from sender: UInt64, now: UInt64) -> Progress {
         if part.index == 0 {
@@ -26,9 +26,9 @@ struct Upload {
             if let source, source.isRead == part.isRead ? source.sender != sender : part.isRead {
                 return .rejected(.overloaded)
             }
-            (source, parts) = ((sender, part.isRead, part.upload), [])
+            (source, parts) = ((sender, part.isRead, part.uploadID), [])
         }
-        guard source?.sender == sender, source?.id == part.upload, part.index == parts.count else {
+        guard source?.sender == sender, source?.id == part.uploadID, part.index == parts.count else {
             return .rejected(.timeout)
         }
         parts.append(part.bytes)

@@ -6,6 +6,7 @@ import KVRedisCommands
 /// A waiter's *ticket* is a number that determines its order in all wait queues. `now` is in milliseconds, and `wall`
 /// is in milliseconds since 1970.
 struct WaitList {
+    /// Identifies a waiter by the ID of its listener (`sender`) and the number that this listener gave it.
     struct ID: Hashable, Comparable {
         let sender: UInt64
         let number: UInt64
@@ -13,6 +14,7 @@ struct WaitList {
         static func < (left: ID, right: ID) -> Bool { (left.sender, left.number) < (right.sender, right.number) }
     }
 
+    /// A key on which clients wait. Each target has its own wait queue.
     struct Target: Hashable {
         let database: Int
         let key: Bytes
@@ -55,7 +57,7 @@ struct WaitList {
     private static let reservationMilliseconds: UInt64 = 1_000
     /// The rate limit for removing cancelled waiters with many keys from wait queues, which keeps the event loop
     /// responsive.
-    private static let removals: (count: Int, milliseconds: UInt64) = (4_096, 20)
+    private static let removalRateLimit: (count: Int, milliseconds: UInt64) = (4_096, 20)
 
     private var waiters: [ID: Waiter] = [:]
     /// The wait queue of each target, sorted by ticket.
@@ -63,10 +65,11 @@ struct WaitList {
     /// The wait queues of each stream's consumer groups.
     private var groupQueues: [Target: Set<Target>] = [:]
     /// When the stream of each consumer group's queue expires, in milliseconds since 1970.
-    private var expiries: [Target: UInt64] = [:]
+    private var streamExpiryTimes: [Target: UInt64] = [:]
     private var lastTicket: UInt64 = 0
     private var quota: WaitQuota = WaitQuota()
-    private var allowance: (removals: Int, until: UInt64) = (0, 0)
+    /// How many more queue entries `cancel` may remove before the time `until`.
+    private var removalBudget: (removals: Int, until: UInt64) = (0, 0)
 
     var isEmpty: Bool { waiters.isEmpty }
 
@@ -79,28 +82,30 @@ struct WaitList {
 
     func hasWaiters(for target: Target) -> Bool { queues[target] != nil }
 
-    func count(for target: Target, before ticket: UInt64?) -> Int {
+    func waiterCount(for target: Target, before ticket: UInt64?) -> Int {
         guard let queue = queues[target] else { return 0 }
         return ticket.map { Self.position(of: $0, in: queue) } ?? queue.count
     }
 
     /// The wait queues that a write to the key affects, in a deterministic order.
-    func affected(by written: Target) -> [Target] {
+    func affectedTargets(by written: Target) -> [Target] {
         guard written.type == .stream, let groups = groupQueues[written] else { return [written] }
-        return [written] + sorted(groups)
+        return [written] + sortedByFirstWaiter(groups)
     }
 
     /// Records when the target's key expires, if the target has waiters.
     /// - Parameter wall: the key's expiry time; 0 for never.
     mutating func noteExpiry(of target: Target, at wall: UInt64) {
-        expiries[target] = wall == 0 || queues[target] == nil ? nil : wall
+        streamExpiryTimes[target] = wall == 0 || queues[target] == nil ? nil : wall
     }
 
     /// Returns the consumer group queues whose stream has expired. The waiters in these queues must get an error, and
     /// no command would wake them when the stream expires.
-    func expired(wall: UInt64) -> [Target] { sorted(expiries.filter { $0.value <= wall }.keys) }
+    func expiredTargets(wall: UInt64) -> [Target] {
+        sortedByFirstWaiter(streamExpiryTimes.filter { $0.value <= wall }.keys)
+    }
 
-    private func sorted(_ targets: some Sequence<Target>) -> [Target] {
+    private func sortedByFirstWaiter(_ targets: some Sequence<Target>) -> [Target] {
         let order: [(first: ID, target: Target)] = targets.compactMap { target in
             queues[target]?.first.map { ($0.id, target) }
         }
@@ -114,7 +119,7 @@ struct WaitList {
         var seen: Set<Target> = []
         let distinct = targets.filter { seen.insert($0).inserted }
         waiters[id] = Waiter(
-            ticket: ticket, targets: distinct, charge: try quota.take(distinct, isReadOnly: isReadOnly))
+            ticket: ticket, targets: distinct, charge: try quota.reserve(distinct, isReadOnly: isReadOnly))
         lastTicket = max(lastTicket, ticket)
         for target in distinct {
             let position = Self.position(of: ticket, in: queues[target] ?? [])
@@ -127,13 +132,13 @@ struct WaitList {
     @discardableResult
     mutating func remove(_ id: ID) -> [Target] {
         guard let waiter = waiters.removeValue(forKey: id) else { return [] }
-        for target in waiter.targets { leave(target, id, ticket: waiter.ticket) }
+        for target in waiter.targets { removeFromQueue(target, id, ticket: waiter.ticket) }
         quota.release(waiter.charge)
         return waiter.targets
     }
 
     @discardableResult
-    private mutating func leave(_ target: Target, _ id: ID, ticket: UInt64) -> QueueEntry? {
+    private mutating func removeFromQueue(_ target: Target, _ id: ID, ticket: UInt64) -> QueueEntry? {
         guard var queue = queues.removeValue(forKey: target) else { return nil }
         let start = Self.position(of: ticket, in: queue)
         let entry: QueueEntry? = queue[start...].firstIndex { $0.id == id }.map { queue.remove(at: $0) }
@@ -145,7 +150,7 @@ struct WaitList {
         let stream: Target = target.withoutGroup
         groupQueues[stream]?.remove(target)
         if groupQueues[stream]?.isEmpty == true { groupQueues[stream] = nil }
-        expiries[target] = nil
+        streamExpiryTimes[target] = nil
     }
 
     /// Wakes the target's first `count` waiters. Returns the waiters that were not already woken.
@@ -173,16 +178,20 @@ struct WaitList {
 
     /// Removes waiters that will not retry. Returns the waiters that are woken in their place.
     ///
-    /// Removing a waiter with many keys may take several calls. `abandoned` keeps returning such a waiter until it is
-    /// removed completely.
+    /// Removing a waiter with many keys may take several calls. `abandonedWaiters` keeps returning such a waiter until
+    /// it is removed completely.
     mutating func cancel(_ ids: [ID], now: UInt64) -> [ID] {
-        if now >= allowance.until { allowance = (Self.removals.count, now + Self.removals.milliseconds) }
+        if now >= removalBudget.until {
+            removalBudget = (Self.removalRateLimit.count, now + Self.removalRateLimit.milliseconds)
+        }
         var vacated: [Target] = []
         for id in ids {
             guard var waiter = waiters.removeValue(forKey: id) else { continue }
-            let count: Int = min(waiter.targets.count, waiter.charge.isExempt ? .max : allowance.removals)
-            if !waiter.charge.isExempt { allowance.removals -= count }
-            vacated += waiter.targets.suffix(count).filter { leave($0, id, ticket: waiter.ticket)?.isReserved == true }
+            let count: Int = min(waiter.targets.count, waiter.charge.isExempt ? .max : removalBudget.removals)
+            if !waiter.charge.isExempt { removalBudget.removals -= count }
+            vacated += waiter.targets.suffix(count).filter {
+                removeFromQueue($0, id, ticket: waiter.ticket)?.isReserved == true
+            }
             waiter.targets.removeLast(count)
             waiter.isCancelled = true
             if waiter.targets.isEmpty { quota.release(waiter.charge) } else { waiters[id] = waiter }
@@ -193,10 +202,10 @@ struct WaitList {
     }
 
     /// The waiters that belong to these senders, were woken too long ago, or are partly cancelled.
-    func abandoned(by senders: Set<UInt64>, now: UInt64) -> [ID] {
+    func abandonedWaiters(by senders: Set<UInt64>, now: UInt64) -> [ID] {
         waiters.compactMap { id, waiter in
-            let isLate = waiter.wokenAt.map { now >= $0 + Self.reservationMilliseconds } ?? false
-            return isLate || waiter.isCancelled || senders.contains(id.sender) ? id : nil
+            let hasReservationExpired = waiter.wokenAt.map { now >= $0 + Self.reservationMilliseconds } ?? false
+            return hasReservationExpired || waiter.isCancelled || senders.contains(id.sender) ? id : nil
         }.sorted()
     }
 

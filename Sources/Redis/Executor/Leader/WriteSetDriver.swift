@@ -21,7 +21,7 @@ final class WriteSetDriver {
         /// A full disk has rejected the transaction of `applying`.
         case rejected(WriteSetMarker)
         /// The driver is waiting for disk space. Until the next attempt, commands run and read the unapplied writes
-        /// from `pending`.
+        /// from `pendingWrites`.
         case stalled
     }
 
@@ -31,10 +31,10 @@ final class WriteSetDriver {
     private static let stalledRetryDelay: UInt64 = 1_000
 
     /// The writes that wait for disk space. Set from the first rejection by a full disk until the write set has ended.
-    private(set) var pending: PendingWrites?
+    private(set) var pendingWrites: PendingWrites?
     /// The version of a marker whose write set cannot be finished. Commands report it as a corrupt root.
-    private(set) var corruptRoot: Version?
-    private(set) var progressedAt: UInt64 = 0
+    private(set) var corruptRootVersion: Version?
+    private(set) var lastProgressAt: UInt64 = 0
     private let layout: KeyLayout
     private var state: State = .idle
     private var writeSet: WriteSet?
@@ -46,7 +46,7 @@ final class WriteSetDriver {
     init(layout: KeyLayout) { self.layout = layout }
 
     /// Whether commands and the reclaimer have to wait.
-    var isExclusive: Bool {
+    var blocksCommands: Bool {
         switch state {
         case .idle, .stalled: false
         case .committing, .needsRootRead, .verifyingCorruption, .applying, .rejected: true
@@ -56,27 +56,27 @@ final class WriteSetDriver {
     func isDue(now: UInt64) -> Bool { if case .idle = state { false } else { now >= pausedUntil } }
 
     func begin(_ commit: LargeCommit, now: UInt64) {
-        (state, pausedUntil, progressedAt) = (.committing(commit), 0, now)
+        (state, pausedUntil, lastProgressAt) = (.committing(commit), 0, now)
     }
 
     /// Makes the driver read the root again. Call this if a read of the root has found an unexpected marker, or has not
     /// found the expected marker.
-    func noteMarker(now: UInt64) { (state, pausedUntil, progressedAt) = (.needsRootRead, 0, now) }
+    func scheduleRootRead(now: UInt64) { (state, pausedUntil, lastProgressAt) = (.needsRootRead, 0, now) }
 
     /// Returns the outcome of the `LargeCommit` once, or `nil` if it is not available. A success is held back until
     /// HTTP clients see the writes too.
     func takeOutcome() -> Outcome? {
-        if case .transacted(true, _) = outcome, isExclusive { nil } else { outcome.take() }
+        if case .transacted(true, _) = outcome, blocksCommands { nil } else { outcome.take() }
     }
 
     func prepare(reading source: any RecordSource, wall: UInt64) throws -> Transaction? {
         switch state {
         case .idle: return nil
-        case .committing(let commit): return commit.next(wall: wall)
-        case .needsRootRead, .verifyingCorruption, .stalled: return try inspect(source, wall: wall)
-        case .applying(let marker, let version): return step(marker, version, wall: wall)
+        case .committing(let commit): return commit.nextTransaction(wallMilliseconds: wall)
+        case .needsRootRead, .verifyingCorruption, .stalled: return try prepareFromRoot(source, wall: wall)
+        case .applying(let marker, let version): return stepTransaction(marker, version, wall: wall)
         case .rejected(let marker):
-            if pending?.covers(marker) != true { pending = PendingWrites(marker, writeSet) }
+            if pendingWrites?.hasRemainingSteps(marker) != true { pendingWrites = PendingWrites(marker, writeSet) }
             state = .stalled
             return nil
         }
@@ -84,27 +84,29 @@ final class WriteSetDriver {
 
     /// Counts a backend flush as progress. A slow backend can take longer than `progressTimeout` to free capacity for
     /// the next transaction.
-    func noteFlush(now: UInt64) { progressedAt = now }
+    func noteFlush(now: UInt64) { lastProgressAt = now }
 
     /// Advances the state with the outcome of the transaction that `prepare` returned.
     /// - Parameter result: `nil` if there was no transaction.
     func finish(_ result: Outcome?, now: UInt64, wall: UInt64) {
         var isSuccess: Bool = false
-        if case .transacted(true, _) = result { (isSuccess, progressedAt) = (true, now) }
+        if case .transacted(true, _) = result { (isSuccess, lastProgressAt) = (true, now) }
         pausedUntil = isSuccess ? now : now + Self.retryDelay
         switch (state, result) {
         case (.stalled, _):
             pausedUntil = now + Self.stalledRetryDelay
         case (.committing(let commit), let result?):
-            end(commit, commit.finish(result, wall: wall, mayRetry: now < progressedAt + Self.progressTimeout))
+            recordResult(
+                commit,
+                commit.finish(result, wallMilliseconds: wall, mayRetry: now < lastProgressAt + Self.progressTimeout))
         case (.verifyingCorruption(let root), _) where isSuccess:
-            corruptRoot = root
+            corruptRootVersion = root
             reset()
         case (.applying(var marker, _), let result?) where isSuccess:
-            if let attemptedStep { marker.noteApplied(attemptedStep) }
+            if let attemptedStep { marker.markApplied(attemptedStep) }
             if marker.steps.isEmpty { return reset() }
             state = result.firstVersion.map { .applying(marker, $0) } ?? .needsRootRead
-        case (.applying(let marker, _), .refused(.full)):
+        case (.applying(let marker, _), .rejected(.full)):
             (state, pausedUntil) = (.rejected(marker), now)
         case (.applying, .transacted), (.applying, .unknown):
             state = .needsRootRead
@@ -113,7 +115,7 @@ final class WriteSetDriver {
         }
     }
 
-    private func end(_ commit: LargeCommit, _ result: LargeCommit.Result?) {
+    private func recordResult(_ commit: LargeCommit, _ result: LargeCommit.Result?) {
         switch result {
         case nil:
             break
@@ -125,51 +127,51 @@ final class WriteSetDriver {
         }
     }
 
-    private func reset() { (state, writeSet, pending) = (.idle, nil, nil) }
+    private func reset() { (state, writeSet, pendingWrites) = (.idle, nil, nil) }
 
     /// Reads the root, and prepares the next transaction for the marker that is stored there. The root may be stale.
     /// This is safe because every transaction compares the root's version, including the commands' transactions after a
     /// `reset`.
-    private func inspect(_ source: any RecordSource, wall: UInt64) throws -> Transaction? {
-        guard let root = try source.read([layout.root]).first ?? nil, root.version != corruptRoot,
-            let marker = root.value.flatMap(WriteSetMarker.init(stored:))
+    private func prepareFromRoot(_ source: any RecordSource, wall: UInt64) throws -> Transaction? {
+        guard let root = try source.read([layout.rootKey]).first ?? nil, root.version != corruptRootVersion,
+            let marker = root.value.flatMap(WriteSetMarker.init(encoded:))
         else {
             reset()
             return nil
         }
-        if !marker.steps.isEmpty, writeSet?.covers(marker) != true {
-            (state, writeSet, pending) = (.verifyingCorruption(root: root.version), nil, nil)
+        if !marker.steps.isEmpty, writeSet?.hasRemainingSteps(marker) != true {
+            (state, writeSet, pendingWrites) = (.verifyingCorruption(root: root.version), nil, nil)
             do {
                 writeSet = try WriteSet(marker, in: layout, from: source)
             } catch let part as WriteSet.CorruptPart {
                 let tests: [Transaction.Test] = [
-                    .init(layout.root, version: root.version), .init(part.key, version: part.version),
+                    .init(layout.rootKey, version: root.version), .init(part.key, version: part.version),
                 ]
                 return Transaction(tests: tests, writes: [])
             }
         }
         state = .applying(marker, root.version)
-        return step(marker, root.version, wall: wall)
+        return stepTransaction(marker, root.version, wall: wall)
     }
 
-    private func step(_ marker: WriteSetMarker, _ version: Version, wall: UInt64) -> Transaction {
-        let tests: [Transaction.Test] = [Transaction.Test(layout.root, version: version)]
+    private func stepTransaction(_ marker: WriteSetMarker, _ version: Version, wall: UInt64) -> Transaction {
+        let tests: [Transaction.Test] = [Transaction.Test(layout.rootKey, version: version)]
         attemptedStep = nextStep(of: marker, wall: wall)
         guard let step = attemptedStep, let writeSet else {
             let task: WriteSet.Write = WriteSet.reclaimTask(id: marker.id, in: layout)
-            return Transaction(tests: tests, writes: [marker.write(in: layout), task])
+            return Transaction(tests: tests, writes: [marker.rootWrite(in: layout), task])
         }
-        var rest: WriteSetMarker = marker
-        rest.noteApplied(step)
+        var advancedMarker: WriteSetMarker = marker
+        advancedMarker.markApplied(step)
         let parts: [WriteSet.Write] = writeSet.partKeys(of: step).map { ($0, nil) }
         let applied: [WriteSet.Write] = Array(writes(of: step, marker, wall: wall))
-        return Transaction(tests: tests, writes: [rest.write(in: layout)] + applied + parts)
+        return Transaction(tests: tests, writes: [advancedMarker.rootWrite(in: layout)] + applied + parts)
     }
 
     /// Chooses the step to apply. While stalled, it prefers a step whose values have all been deleted since: a full
     /// disk accepts that step, and applying it frees the space of its parts.
     private func nextStep(of marker: WriteSetMarker, wall: UInt64) -> Int? {
-        guard pending != nil else { return marker.steps.first }
+        guard pendingWrites != nil else { return marker.steps.first }
         let needsNoSpace: (WriteSet.Write) -> Bool = { write in
             write.value.map { ReclaimNote.matches(write.key, $0.bytes) } ?? true
         }
@@ -178,7 +180,7 @@ final class WriteSetDriver {
     }
 
     private func writes(of step: Int, _ marker: WriteSetMarker, wall: UInt64) -> some Sequence<WriteSet.Write> {
-        let hasStalled: Bool = pending != nil
+        let hasStalled: Bool = pendingWrites != nil
         return (writeSet?.writes(of: step) ?? []).enumerated().lazy.compactMap { index, write -> WriteSet.Write? in
             guard marker.isPending(write: index, of: step) else { return nil }
             // Turn an expired value into a delete. No command would delete the value, so a full disk would keep

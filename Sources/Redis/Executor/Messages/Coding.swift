@@ -26,14 +26,14 @@ extension Bytes {
         appendVarint(version.sequence)
     }
 
-    fileprivate mutating func append(end: LeadershipEnd?) {
+    fileprivate mutating func append(end: EndedLeadership?) {
         append(version: end.map { Version(ballot: $0.ballot, sequence: $0.epoch) })
     }
 }
 
 extension ByteReader {
     fileprivate mutating func flag() throws -> Bool { try byte() != 0 }
-    fileprivate mutating func optional() throws -> Bytes? { try flag() ? sized() : nil }
+    fileprivate mutating func optionalBytes() throws -> Bytes? { try flag() ? sized() : nil }
     fileprivate mutating func arguments() throws -> [Bytes] { try list { try $0.sized() } }
 
     fileprivate mutating func version() throws -> Version? {
@@ -42,12 +42,12 @@ extension ByteReader {
         return Version(ballot: Ballot(counter: counter, node: node), sequence: try varint())
     }
 
-    fileprivate mutating func leadershipEnd() throws -> LeadershipEnd? {
-        try version().map { LeadershipEnd(ballot: $0.ballot, epoch: $0.sequence) }
+    fileprivate mutating func leadershipEnd() throws -> EndedLeadership? {
+        try version().map { EndedLeadership(ballot: $0.ballot, epoch: $0.sequence) }
     }
 
     fileprivate mutating func database() throws -> Int {
-        guard case let number = Int(try byte()), number < CommandLimits.databases else { throw MalformedBytes() }
+        guard case let number = Int(try byte()), number < CommandLimits.databaseCount else { throw MalformedBytes() }
         return number
     }
 
@@ -74,7 +74,7 @@ extension Request {
         if let waiter {
             bytes.appendVarint(waiter.id)
             bytes.appendVarint(waiter.ticket ?? 0)
-            bytes.append(flag: waiter.isLast)
+            bytes.append(flag: waiter.isFinalAttempt)
         }
         switch body {
         case .responded(let reply):
@@ -124,10 +124,10 @@ extension Request {
         let database = try reader.database()
         guard let version = ProtocolVersion(rawValue: try reader.byte()) else { throw MalformedBytes() }
         self.init(.responded([]), database: database, version: version, isWritePermitted: try reader.flag())
-        resumePosition = try reader.optional()
+        resumePosition = try reader.optionalBytes()
         if try reader.flag() {
             let (id, ticket) = (try reader.varint(), try reader.varint())
-            waiter = Waiter(id: id, ticket: ticket == 0 ? nil : ticket, isLast: try reader.flag())
+            waiter = Waiter(id: id, ticket: ticket == 0 ? nil : ticket, isFinalAttempt: try reader.flag())
         }
         switch try reader.byte() {
         case 0: body = .responded(try reader.sized())
@@ -161,15 +161,17 @@ extension ListenerMessage {
             bytes += [0, batch.mode.rawValue]
             bytes.appendVarint(batch.number)
             bytes.appendVarint(batch.sentAt)
-            bytes.appendCount(batch.valueBytes)
+            bytes.appendCount(batch.maximumValueBytes)
             bytes.appendCount(batch.requests.count)
             for request in batch.requests { request.write(to: &bytes) }
-            // Since cluster version 9, the indexes of the requests with `hasLostLeader` follow.
-            for (index, request) in batch.requests.enumerated() where request.hasLostLeader { bytes.appendCount(index) }
+            // Since cluster version 9, the indexes of the requests with `wasInFlightAtLeaderFailure` follow.
+            for (index, request) in batch.requests.enumerated() where request.wasInFlightAtLeaderFailure {
+                bytes.appendCount(index)
+            }
         case .poll(let poll):
             bytes.append(1)
             bytes.appendFixed(poll.session)
-            bytes.appendVarint(poll.received)
+            bytes.appendVarint(poll.receivedEventCount)
             bytes.appendSized(Array(poll.address.utf8))
             // Earlier releases ignore this trailing field.
             if poll.resumesAfter != nil { bytes.append(end: poll.resumesAfter) }
@@ -177,7 +179,7 @@ extension ListenerMessage {
             bytes.append(2)
         case .part(let part):
             bytes.append(3)
-            bytes.appendVarint(part.upload)
+            bytes.appendVarint(part.uploadID)
             bytes.append(flag: part.isRead)
             bytes.appendCount(part.index)
             bytes.append(flag: part.isLast)
@@ -195,21 +197,22 @@ extension ListenerMessage {
         case 0:
             guard let mode = Batch.Mode(rawValue: try reader.byte()) else { throw MalformedBytes() }
             var batch = try Batch(
-                mode: mode, number: reader.varint(), sentAt: UInt64(reader.count()), valueBytes: reader.count(),
+                mode: mode, number: reader.varint(), sentAt: UInt64(reader.count()), maximumValueBytes: reader.count(),
                 requests: reader.list(Request.init))
             while reader.remaining > 0 {
                 guard case let index = try reader.count(), index < batch.requests.count else { throw MalformedBytes() }
-                batch.requests[index].hasLostLeader = true
+                batch.requests[index].wasInFlightAtLeaderFailure = true
             }
             body = .batch(batch)
         case 1:
-            var poll = try Poll(session: reader.fixed(), received: reader.varint(), address: reader.sized().text)
+            var poll = try Poll(
+                session: reader.fixed(), receivedEventCount: reader.varint(), address: reader.sized().text)
             if reader.remaining > 0 { poll.resumesAfter = try reader.leadershipEnd() }
             body = .poll(poll)
         case 2: body = .probe
         case 3:
             let part: MessagePart = try MessagePart(
-                upload: reader.varint(), isRead: reader.flag(), index: reader.count(), isLast: reader.flag(),
+                uploadID: reader.varint(), isRead: reader.flag(), index: reader.count(), isLast: reader.flag(),
                 bytes: reader.sized())
             guard part.index < MessagePart.maximumCount, part.bytes.count <= MessagePart.maximumBytes else {
                 throw MalformedBytes()
@@ -262,7 +265,8 @@ extension Response {
         case 0: self = .reply(try reader.sized())
         case 1: self = try .selected(reader.sized(), database: reader.database())
         case 2: self = .versions(try reader.list { try $0.version() })
-        case 3: self = try .partial(count: reader.count(), elements: reader.optional(), next: reader.optional())
+        case 3:
+            self = try .partial(count: reader.count(), elements: reader.optionalBytes(), next: reader.optionalBytes())
         case 4:
             let (session, ticket, timeout) = (try reader.varint(), try reader.varint(), try reader.varint())
             let retry = try reader.arguments()
@@ -294,12 +298,12 @@ extension PollReply {
         bytes.appendCount(listeners.count)
         for listener in listeners {
             bytes.appendSized(Array(listener.address.utf8))
-            bytes.append(flag: listener.isAtLeader)
+            bytes.append(flag: listener.isOnLeaderNode)
         }
         // Earlier releases ignore these trailing fields.
-        if isResumed || end != nil {
+        if isResumed || leadershipEnd != nil {
             bytes.append(flag: isResumed)
-            bytes.append(end: end)
+            bytes.append(end: leadershipEnd)
         }
         return bytes
     }
@@ -311,10 +315,10 @@ extension PollReply {
         events = try reader.list {
             try $0.flag() ? .message(channel: $0.sized(), $0.sized()) : .wake(waiter: $0.varint())
         }
-        listeners = try reader.list { try ListenerAddress(address: $0.sized().text, isAtLeader: $0.flag()) }
+        listeners = try reader.list { try ListenerAddress(address: $0.sized().text, isOnLeaderNode: $0.flag()) }
         if reader.remaining > 0 {
             isResumed = try reader.flag()
-            end = try reader.leadershipEnd()
+            leadershipEnd = try reader.leadershipEnd()
         }
     }
 }

@@ -10,7 +10,7 @@ struct Batch: Sendable {
         case writes = 1
         /// A resent batch. It always writes a deduplication record, so that an earlier attempt cannot take effect
         /// afterwards.
-        case repeated = 2
+        case resent = 2
         /// A batch for a full disk, which has no space for a deduplication record. It only removes data, and is never
         /// resent.
         case deletes = 3
@@ -18,7 +18,7 @@ struct Batch: Sendable {
         /// deduplication record, but it never depends on an earlier deduplication record.
         case fencing = 4
 
-        var needsRecord: Bool { self == .repeated || self == .fencing }
+        var alwaysWritesDeduplicationRecord: Bool { self == .resent || self == .fencing }
     }
 
     var mode: Mode
@@ -26,7 +26,8 @@ struct Batch: Sendable {
     var number: UInt64
     /// When the first attempt was made, in milliseconds since 1970.
     var sentAt: UInt64
-    var valueBytes: Int
+    /// The listener's limit on the size of a value.
+    var maximumValueBytes: Int
     var requests: [Request]
 }
 
@@ -36,12 +37,12 @@ struct Poll: Sendable {
     /// waiters, subscriptions and events.
     var session: UInt64
     /// The number of that session's events that the listener has received.
-    var received: UInt64
+    var receivedEventCount: UInt64
     /// The `host:port` at which clients reach the listener.
     var address: String
     /// The end of the previous leadership, copied from that leader's last `PollReply`. Setting this field requests all
     /// keyspace events since then. The listener repeats the field until it has reported its subscriptions.
-    var resumesAfter: LeadershipEnd?
+    var resumesAfter: EndedLeadership?
 }
 
 /// A part of an encoded `ListenerMessage`. The response to the last part is the response to the whole message.
@@ -52,7 +53,7 @@ struct MessagePart: Sendable {
     static let maximumCount: Int = 96
 
     /// The upload's ID, which increases with each message that the sender splits into parts.
-    var upload: UInt64
+    var uploadID: UInt64
     var isRead: Bool
     var index: Int
     var isLast: Bool
@@ -83,11 +84,12 @@ enum Activity: UInt8 {
     /// The executor is doing nothing that would justify waiting beyond a request's timeout.
     case ordinary = 0
     /// Running or committing a long request.
-    case working = 1
+    case runningLongRequest = 1
     /// Committing or applying a write set.
-    case committing = 2
+    case committingWriteSet = 2
 }
 
+/// A notification that the executor delivers to a listener in a `PollReply`.
 enum Event: Hashable, Sendable {
     /// A blocking command should run again.
     case wake(waiter: UInt64)
@@ -97,9 +99,11 @@ enum Event: Hashable, Sendable {
     /// ignores this event.
     static let gap = Event.wake(waiter: 0)
 
+    /// The event's approximate size in memory.
     var bytes: Int { if case .message(let channel, let text) = self { channel.count + text.count + 64 } else { 16 } }
 }
 
+/// The executor's response to a `Poll`.
 struct PollReply: Sendable {
     /// The session's ID. If it differs from the ID in the poll, the listener must register its waiters and
     /// subscriptions again.
@@ -112,7 +116,7 @@ struct PollReply: Sendable {
     var isResumed = false
     /// The end of the leadership. It is set only in the leader's last reply, and only if the listener has then received
     /// all events of its session.
-    var end: LeadershipEnd?
+    var leadershipEnd: EndedLeadership?
 }
 
 /// A listener that has polled recently.
@@ -120,5 +124,5 @@ package struct ListenerAddress: Hashable, Sendable {
     /// The listener's `host:port`.
     package var address: String
     /// Whether the listener runs on the leader of the database's partition.
-    package var isAtLeader: Bool
+    package var isOnLeaderNode: Bool
 }

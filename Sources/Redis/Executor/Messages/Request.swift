@@ -23,6 +23,7 @@ package struct Request: Sendable {
         package var bytes: Int { arguments.reduce(0) { $0 + $1.count + 32 } }
     }
 
+    /// One command of a transaction.
     package enum Step: Sendable {
         case call(Call)
         /// The encoded reply of a command that the listener has already handled.
@@ -59,7 +60,7 @@ package struct Request: Sendable {
         /// The number that determines the command's order in the wait queues; `nil` until the command has blocked.
         var ticket: UInt64?
         /// Whether this is the final attempt after the timeout, which neither blocks nor yields to earlier clients.
-        var isLast = false
+        var isFinalAttempt = false
     }
 
     package var body: Body
@@ -68,10 +69,11 @@ package struct Request: Sendable {
     /// Whether the client's token permits writes.
     package var isWritePermitted: Bool
     /// Whether the client has turned its replies off. Only the listener uses this flag.
-    package var isSilent = false
-    /// Whether a leader failed while this request was in flight. Needs `ClusterLevel.cautiousResends`.
-    var hasLostLeader = false
+    package var suppressesReply = false
+    /// Whether a leader failed while this request was in flight. Needs `ClusterLevel.memoryLimitedResends`.
+    var wasInFlightAtLeaderFailure = false
     var waiter: Waiter?
+    /// Where an incremental command continues: the `next` value of its previous `Response.partial`.
     var resumePosition: Bytes?
 
     package init(_ body: Body, database: Int = 0, version: ProtocolVersion = .resp2, isWritePermitted: Bool = true) {
@@ -117,11 +119,11 @@ package struct Request: Sendable {
     }
 
     /// Whether the request may take too long for the node's event loop.
-    var isLong: Bool {
+    var isLongRunning: Bool {
         if case .transaction(let steps, let watches) = body, steps.count > 128 || watches.count > 1_024 { return true }
         if case .watch(let keys) = body { return keys.count > 1_024 }
         if case .subscribe(let changes) = body { return changes.count > 128 }
-        return contains { $0.command.flags.contains(.long) || $0.arguments.count > 1_024 }
+        return contains { $0.command.flags.contains(.longRunning) || $0.arguments.count > 1_024 }
     }
 
     var calls: [Call] {

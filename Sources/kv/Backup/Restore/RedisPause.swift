@@ -9,7 +9,7 @@ struct RedisPause: Sendable {
 
     /// Pauses the database, and returns the root record that the marker replaced.
     func begin(_ database: String) async throws -> ImportEntry? {
-        let key: Key = RedisRecord.root(of: database)
+        let key: Key = RedisRecord.rootKey(of: database)
         var replaced: ImportEntry?
         try await target.retrying(key) {
             let root: Entry? = try await target.store.get(key.description)
@@ -25,12 +25,12 @@ struct RedisPause: Sendable {
     /// Resumes the database by replacing the marker with `root`, or by deleting the marker if `root` is `nil`.
     /// - Returns: `false` if another client has removed the marker, so that the database was not paused throughout.
     func end(_ database: String, root: ImportEntry?) async throws -> Bool {
-        let key: Key = RedisRecord.root(of: database)
-        var isInDoubt = false
+        let key: Key = RedisRecord.rootKey(of: database)
+        var mayHaveRemovedMarker = false
         return try await target.retrying(key) {
             let current: Entry? = try await target.store.get(key.description)
             guard let current, current.value == marker else {
-                return isInDoubt && current.flatMap { RedisRecord.job(inRoot: $0.value) } == nil
+                return mayHaveRemovedMarker && current.flatMap { RedisRecord.job(inRoot: $0.value) } == nil
             }
             try await Self.retryingConflicts {
                 do throws(StoreError) {
@@ -39,7 +39,7 @@ struct RedisPause: Sendable {
                     }
                     try await target.store.put(key, root.value, expiresAt: root.expiresAt, .ifVersion(current.version))
                 } catch {
-                    isInDoubt = isInDoubt || error.mayHaveHappened
+                    mayHaveRemovedMarker = mayHaveRemovedMarker || error.mayHaveHappened
                     throw error
                 }
             }

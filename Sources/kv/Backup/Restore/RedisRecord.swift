@@ -7,7 +7,9 @@ import KVRedisCommands
 /// Classifies a record whose key has a form that Redis databases use. See docs/maintainers/redis-internals.md.
 struct RedisRecord {
     enum Role {
+        /// The record that maps the database's numbered databases to their keys. A marker replaces it during a restore.
         case root
+        /// A listener's last batch of writes and its replies, which keeps a resent batch from running twice.
         case deduplication
         /// A page, a reclaim task, a part of a write set, or the head record of a collection that has pages. Such a
         /// record is consistent only with other records from the same point in time.
@@ -29,7 +31,7 @@ struct RedisRecord {
     /// Whether the record is meaningless without other records of the database.
     var isDependent: Bool { isCertainlyRedis && role == .root || role == .structure || isInFlushCreatedSpace }
 
-    static func root(of database: String) -> Key { Key(unchecked: Array("\(database)!root".utf8)) }
+    static func rootKey(of database: String) -> Key { Key(unchecked: Array("\(database)!root".utf8)) }
 
     init?(_ entry: ImportEntry) {
         guard let name = RedisRecordName(entry.key.bytes) else { return nil }
@@ -49,11 +51,11 @@ struct RedisRecord {
     }
 
     #if Redis
-    static func marker(job: UInt64, run: UInt64) -> [UInt8] { RestoreMarker(job: job, run: run).stored }
+    static func marker(job: UInt64, run: UInt64) -> [UInt8] { RestoreMarker(restoreID: job, runID: run).encoded }
     /// Returns the ID of the restore that has paused the database; `nil` if the root record is not a restore's pause
     /// marker.
-    static func job(inRoot value: [UInt8]) -> UInt64? { RestoreMarker(stored: value)?.job }
-    static func hasWriteSet(root value: [UInt8]) -> Bool { WriteSetMarker(stored: value) != nil }
+    static func job(inRoot value: [UInt8]) -> UInt64? { RestoreMarker(encoded: value)?.restoreID }
+    static func hasWriteSet(root value: [UInt8]) -> Bool { WriteSetMarker(encoded: value) != nil }
     static func needsFullRestoreLevel(_ value: [UInt8]) -> Bool { StoredLinks.needsLevel9(value) }
     #else
     static func marker(job: UInt64, run: UInt64) -> [UInt8] { [] }

@@ -9,11 +9,11 @@ final class RedisRestore {
     private let target: RestoreTarget
     private let survey: SnapshotSurvey
     private let mode: RestoreMode
-    private let job: UInt64
+    private let restoreID: UInt64
     private let pause: RedisPause
     /// The Redis databases in the snapshot, and with `--replace` also those in the target, by their key prefixes.
     private var databases: [String: SnapshotSurvey.Database]
-    private(set) var paused: Set<String> = []
+    private(set) var pausedDatabases: Set<String> = []
 
     /// - Parameter snapshot: a number that identifies the snapshot, so that a repeated restore recognizes the pause
     ///   markers of its interrupted earlier run.
@@ -22,19 +22,19 @@ final class RedisRestore {
         self.survey = survey
         self.mode = mode
         databases = survey.databases
-        job = snapshot << 1 | (mode == .replace ? 1 : 0)
-        pause = RedisPause(target: target, marker: RedisRecord.marker(job: job, run: .random(in: 0...UInt64.max)))
+        restoreID = snapshot << 1 | (mode == .replace ? 1 : 0)
+        pause = RedisPause(target: target, marker: RedisRecord.marker(job: restoreID, run: .random(in: 0...UInt64.max)))
     }
 
-    static func title(_ database: String) -> String { "the Redis database \(database.dropFirst().dropLast())" }
+    static func displayName(_ database: String) -> String { "the Redis database \(database.dropFirst().dropLast())" }
 
     /// Registers a record that exists in the target. Call it for each record that `--replace` covers.
     func add(stored record: RedisRecord) { databases[record.database, default: .init()].add(record) }
 
     /// Whether the record belongs to a Redis database that is being restored without a pause. A client or the
     /// database's background cleanup may change such a record while the restore runs.
-    func isUnprotected(_ record: RedisRecord) -> Bool {
-        databases[record.database]?.isCertainlyRedis == true && !paused.contains(record.database)
+    func mayChangeDuringRestore(_ record: RedisRecord) -> Bool {
+        databases[record.database]?.isCertainlyRedis == true && !pausedDatabases.contains(record.database)
             && isFullyInScope(record.database)
     }
 
@@ -43,25 +43,27 @@ final class RedisRestore {
     func skipConflicts(of source: RestoreSource) async throws -> [String] {
         var messages: [String: String] = [:]
         for name in databases.keys where isFullyInScope(name) {
-            let root: ImportEntry? = try await Self.root(name, target)
+            let root: ImportEntry? = try await Self.fetchRoot(name, target)
             if let record = root.flatMap(RedisRecord.init) { add(stored: record) }
             guard databases[name]?.isCertainlyRedis == true, try await conflict(in: name, root: root) != nil else {
                 continue
             }
             databases[name] = nil
             messages[name] =
-                "skipped \(Self.title(name)), because it has changed and cannot be merged with the snapshot. To return "
+                "skipped \(Self.displayName(name)), because it has changed and cannot be merged with the snapshot. To return "
                 + "it to the snapshot, which discards all newer writes to it, repeat the command with --replace --prefix "
-                + Wording.shellWord(name)
+                + Wording.shellQuoted(name)
         }
         try survey.exclude(databases: Set(messages.keys), of: source)
         return messages.values.sorted()
     }
 
     /// Throws if the restore would leave a database unusable. This check writes nothing.
-    func check() async throws {
+    func checkRestorable() async throws {
         let names: [String] = databases.keys.sorted()
-        let roots: [ImportEntry?] = try await RestoreTarget.map(names) { [target] in try await Self.root($0, target) }
+        let roots: [ImportEntry?] = try await RestoreTarget.mapConcurrently(names) { [target] in
+            try await Self.fetchRoot($0, target)
+        }
         for (name, root) in zip(names, roots) {
             if let record = root.flatMap(RedisRecord.init) { add(stored: record) }
             guard let database = databases[name] else { continue }
@@ -85,7 +87,7 @@ final class RedisRestore {
                     name, "replacing it needs cluster level \(RestoreTarget.fullRestoreLevel)",
                     "Upgrade all nodes and run `kv upgrade finish`")
             }
-            if let size = database.largestStructure, let reason = try await target.rejection(of: size) {
+            if let size = database.largestStructure, let reason = try await target.rejectionReason(of: size) {
                 throw Self.restoreError(
                     name,
                     "the cluster rejects a part of a collection, \(ImportReport.quoted(size.key.bytes)): \(reason)",
@@ -102,15 +104,18 @@ final class RedisRestore {
         // A full disk accepts the pause marker. Without `--replace`, however, the restore deletes nothing to free
         // space, so it could never end the pause.
         for name in names where mode != .replace {
-            try await target.requireSpace(inPartitionOf: RedisRecord.root(of: name))
+            try await target.requireSpace(inPartitionOf: RedisRecord.rootKey(of: name))
         }
         for name in names where databases[name]?.isCertainlyRedis == true {
-            Output.note("\(Self.title(name)) returns LOADING until the restore has finished; if it stops, run it again")
+            Output.note(
+                "\(Self.displayName(name)) returns LOADING until the restore has finished; if it stops, run it again")
         }
-        let roots: [ImportEntry?] = try await RestoreTarget.map(names) { [pause] in try await pause.begin($0) }
-        paused = Set(names)
+        let roots: [ImportEntry?] = try await RestoreTarget.mapConcurrently(names) { [pause] in
+            try await pause.begin($0)
+        }
+        pausedDatabases = Set(names)
         guard mode != .replace else { return }
-        // Check for conflicts again, because clients may have written between `check` and the pause.
+        // Check for conflicts again, because clients may have written between `checkRestorable` and the pause.
         for (name, root) in zip(names, roots) {
             guard let conflict = try await conflict(in: name, root: root) else { continue }
             for (name, root) in zip(names, roots) { _ = try await pause.end(name, root: root) }
@@ -123,49 +128,51 @@ final class RedisRestore {
     func resumeAll(except corrupt: Set<String>) async throws -> [String] {
         // Keep a corrupt database paused only if it certainly belongs to Redis. Otherwise, its keys may belong to HTTP
         // clients and only look like a database, so the marker is removed.
-        let held: Set<String> = paused.filter { corrupt.contains($0) && databases[$0]?.isCertainlyRedis == true }
-        let names: [String] = paused.subtracting(held).sorted()
-        let ended: [Bool] = try await RestoreTarget.map(names) { [pause, databases] in
+        let stillPaused: Set<String> = pausedDatabases.filter {
+            corrupt.contains($0) && databases[$0]?.isCertainlyRedis == true
+        }
+        let names: [String] = pausedDatabases.subtracting(stillPaused).sorted()
+        let wasPausedThroughout: [Bool] = try await RestoreTarget.mapConcurrently(names) { [pause, databases] in
             try await pause.end($0, root: databases[$0]?.root)
         }
         let remedy: String = "run the restore again with --replace"
-        return held.sorted().map { "\(Self.title($0)) is incomplete and still returns LOADING; \(remedy)" }
-            + zip(names, ended).filter { !$1 }.map {
-                "\(Self.title($0.0)) may be corrupt, because another restore or client changed its root; \(remedy)"
+        return stillPaused.sorted().map { "\(Self.displayName($0)) is incomplete and still returns LOADING; \(remedy)" }
+            + zip(names, wasPausedThroughout).filter { !$1 }.map {
+                "\(Self.displayName($0.0)) may be corrupt, because another restore or client changed its root; \(remedy)"
             }
     }
 
-    private func isFullyInScope(_ database: String) -> Bool { database.utf8.starts(with: survey.scope) }
+    private func isFullyInScope(_ database: String) -> Bool { database.utf8.starts(with: survey.keyPrefix) }
 
     /// Returns an error if the target's database cannot be merged with the snapshot. Redis keys that are stored as a
     /// single record can be merged like ordinary keys. All other records must be absent or equal to the snapshot's.
     private func conflict(in name: String, root: ImportEntry?) async throws -> CommandFailure? {
         let remedy: String =
             "To return it to the snapshot, use --replace --prefix '\(name)'. To restore other keys, pass their --prefix"
-        let interrupted: UInt64? = root.flatMap { RedisRecord.job(inRoot: $0.value) }
-        if let interrupted, interrupted != job {
+        let existingRestoreID: UInt64? = root.flatMap { RedisRecord.job(inRoot: $0.value) }
+        if let existingRestoreID, existingRestoreID != restoreID {
             return Self.restoreError(name, "another restore of it is running or was interrupted", remedy)
         }
-        let hasOtherRoot: Bool = interrupted == nil && root?.value != databases[name]?.root?.value
-        var isMixed: Bool = hasOtherRoot && root != nil
-        if !isMixed {
+        let hasDifferentRoot: Bool = existingRestoreID == nil && root?.value != databases[name]?.root?.value
+        var hasConflict: Bool = hasDifferentRoot && root != nil
+        if !hasConflict {
             try await target.scan(Array(name.utf8)) { stored in
                 guard let record = RedisRecord(stored.entry), record.role == .structure || record.role == .value,
                     survey.index.compare(stored.entry) != .same
                 else { return }
-                if hasOtherRoot || record.role == .structure || survey.index.isStructure(stored.entry.key) {
-                    isMixed = true
+                if hasDifferentRoot || record.role == .structure || survey.index.isStructure(stored.entry.key) {
+                    hasConflict = true
                 }
             }
         }
-        guard isMixed else { return nil }
+        guard hasConflict else { return nil }
         return Self.restoreError(
             name, "it has changed since the snapshot, and mixing the two states would hide keys or corrupt collections",
             target.hasFullRestoreLevel ? remedy : "Stop its clients and run `kv del --prefix '\(name)'` first")
     }
 
-    private static func root(_ database: String, _ target: RestoreTarget) async throws -> ImportEntry? {
-        let key: Key = RedisRecord.root(of: database)
+    private static func fetchRoot(_ database: String, _ target: RestoreTarget) async throws -> ImportEntry? {
+        let key: Key = RedisRecord.rootKey(of: database)
         return try await target.retrying(key) {
             do throws(StoreError) {
                 return try await target.store.get(key.description).map { ImportEntry(key: key, value: $0.value) }
@@ -179,6 +186,6 @@ final class RedisRestore {
     }
 
     private static func restoreError(_ database: String, _ cause: String, _ remedy: String) -> CommandFailure {
-        CommandFailure(.error, "cannot restore \(title(database)): \(cause). \(remedy)")
+        CommandFailure(.error, "cannot restore \(displayName(database)): \(cause). \(remedy)")
     }
 }

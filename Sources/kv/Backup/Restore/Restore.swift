@@ -4,6 +4,7 @@ import KVSnapshot
 
 /// How a restore treats the target's existing keys.
 enum RestoreMode: String {
+    /// Keeps existing keys, and writes only the missing keys.
     case keep
     case overwrite
     /// Also deletes the keys that the snapshot does not have.
@@ -20,7 +21,7 @@ final class Restore {
     private let tokens: SnapshotTokens.Plan
     private var redis: RedisRestore?
     private var skippedDatabases: [String] = []
-    private var isReported: Bool = false
+    private var hasReportedOutcome: Bool = false
 
     /// - Parameter prefix: the prefix of the keys to restore.
     init(
@@ -31,7 +32,7 @@ final class Restore {
         self.target = target
         self.mode = mode
         self.tokens = tokens
-        survey = SnapshotSurvey(scope: prefix, partitions: partitions, isExpiryExact: target.hasFullRestoreLevel)
+        survey = SnapshotSurvey(keyPrefix: prefix, partitions: partitions, isExpiryExact: target.hasFullRestoreLevel)
         writer = RestoreWriter(target, survey, mode: mode)
     }
 
@@ -42,18 +43,19 @@ final class Restore {
     /// Runs every check and prints the changes, but writes nothing.
     /// - Returns: the failure that the restore would end with.
     func preview() async throws -> CommandFailure? {
-        try source.keep()
+        try source.makeRewindable()
         try await readSnapshot()
         let (table, different, _) = try await comparison.plan()
-        try await redis?.check()
+        try await redis?.checkRestorable()
         let created: String = Date(timeIntervalSince1970: Double(source.head.createdAt) / 1_000).ISO8601Format()
         let keys: String =
-            (survey.scope.isEmpty ? "all keys" : "the prefix \(ImportReport.quoted(survey.scope))")
+            (survey.keyPrefix.isEmpty ? "all keys" : "the prefix \(ImportReport.quoted(survey.keyPrefix))")
             + (survey.partitions.map { " in the partitions \($0.description)" } ?? "")
-        Output.line("\(keys) of cluster \(target.name), from a snapshot of \(source.head.name) created \(created)")
+        Output.line(
+            "\(keys) of cluster \(target.clusterName), from a snapshot of \(source.head.name) created \(created)")
         table.print()
         var problems: [String] = skippedDatabases + tokens.preview()
-        if let size = survey.largest, let reason = try await target.rejection(of: size) {
+        if let size = survey.largestValue, let reason = try await target.rejectionReason(of: size) {
             problems.append(
                 "the cluster would reject \(ImportReport.quoted(size.key.bytes)), the largest key: \(reason)")
         }
@@ -71,25 +73,25 @@ final class Restore {
     func run(above: UInt64?) async throws {
         var floor = try RestoreFloor(
             target, above: max(above ?? 0, source.head.counter ?? 0), isRequired: above != nil,
-            scope: survey.auditParameters)
+            auditQuery: survey.auditParameters)
         do {
             try await apply(&floor)
         } catch {
-            if !isReported, writer.counts.deleted > 0 {
+            if !hasReportedOutcome, writer.counts.deleted > 0 {
                 Output.note("the restore is incomplete: \(writer.counts.summary(mode))")
             }
-            if floor.isStartRecorded { await report(.interrupted) }
+            if floor.isStartRecorded { await reportOutcome(.interrupted) }
             throw error
         }
     }
 
-    private func report(_ outcome: AuditRecord.Outcome) async {
-        guard !isReported else { return }
-        isReported = true
+    private func reportOutcome(_ outcome: AuditRecord.Outcome) async {
+        guard !hasReportedOutcome else { return }
+        hasReportedOutcome = true
         let counts: RestoreCounts = writer.counts
         let numbers: [(String, Int)] = [
-            ("written", counts.written), ("present", counts.present), ("deleted", counts.deleted),
-            ("skipped", counts.deletedOrExpired + counts.different.count), ("rejected", counts.rejected),
+            ("written", counts.written), ("present", counts.alreadyPresent), ("deleted", counts.deleted),
+            ("skipped", counts.deletedOrExpired + counts.differingKeys.count), ("rejected", counts.rejected),
         ]
         await SnapshotReport(client: target.client, target: target.options).send(
             "restore", outcome: outcome,
@@ -98,9 +100,9 @@ final class Restore {
 
     private func apply(_ floor: inout RestoreFloor) async throws {
         defer { writer.endProgress() }
-        if mode == .replace { try source.keep() }
+        if mode == .replace { try source.makeRewindable() }
         do {
-            try await stream(&floor)
+            try await restoreFromPipe(&floor)
             if source.canRewind { try await readSnapshot() }
         } catch let error as SnapshotError where writer.counts.written > 0 {
             throw CommandFailure(
@@ -109,16 +111,16 @@ final class Restore {
                     + "transactions may be incomplete until you restore an intact copy")
         }
         // Planning also discovers the target's Redis databases.
-        let extra: [RestoreTarget.Obsolete] = mode == .replace ? try await comparison.plan().extra : []
-        try await redis?.check()
+        let extraKeys: [RestoreTarget.KeyToDelete] = mode == .replace ? try await comparison.plan().extra : []
+        try await redis?.checkRestorable()
         // If possible, raise the key versions before deleting keys, so that nothing has changed if raising the versions
         // fails.
         var hasDeleted = false
         func delete() async throws {
-            if !hasDeleted { try await deleteAndPause(extra) }
+            if !hasDeleted { try await deleteAndPause(extraKeys) }
             hasDeleted = true
         }
-        try await floor.raise(above: survey.highestCounter, freeSpace: extra.isEmpty ? nil : delete)
+        try await floor.raise(above: survey.highestBallotCounter, freeSpace: extraKeys.isEmpty ? nil : delete)
         try await delete()
         if source.canRewind {
             try source.rewind()
@@ -130,38 +132,39 @@ final class Restore {
 
     /// Deletes the keys that the snapshot does not have, and pauses the Redis databases. Deletes run before writes,
     /// because on a full disk they free the space that the writes need.
-    private func deleteAndPause(_ extra: [RestoreTarget.Obsolete]) async throws {
-        func delete(_ keys: [RestoreTarget.Obsolete]) async throws {
+    private func deleteAndPause(_ extraKeys: [RestoreTarget.KeyToDelete]) async throws {
+        func delete(_ keys: [RestoreTarget.KeyToDelete]) async throws {
             try await comparison.delete(keys, counting: &writer.counts.deleted)
         }
-        try await delete(extra.filter { $0.redisRole == nil })
+        try await delete(extraKeys.filter { $0.redisRole == nil })
         try await redis?.pauseAll()
-        try await delete(extra.filter { $0.redisRole != nil && $0.redisRole != .root })
+        try await delete(extraKeys.filter { $0.redisRole != nil && $0.redisRole != .root })
     }
 
     /// Restores from a pipe as the data arrives, up to the first Redis record. Checking Redis records requires the rest
     /// of the snapshot.
-    private func stream(_ floor: inout RestoreFloor) async throws {
+    private func restoreFromPipe(_ floor: inout RestoreFloor) async throws {
         while !source.canRewind, let frame = try source.next() {
-            if frame.contains(where: { $0.key.hasPrefix(survey.scope) && RedisRecord(ImportEntry($0)) != nil }) {
-                return try source.keep(from: frame)
+            if frame.contains(where: { $0.key.hasPrefix(survey.keyPrefix) && RedisRecord(ImportEntry($0)) != nil }) {
+                return try source.makeRewindable(from: frame)
             }
             survey.add(frame)
             // The header of a snapshot from an older release has no ballot counter, so raise the versions as the
             // records arrive.
-            try await floor.raise(above: survey.highestCounter)
+            try await floor.raise(above: survey.highestBallotCounter)
             try await writer.write(frame, redis: nil)
         }
     }
 
     private func readSnapshot() async throws {
         try survey.read(source)
-        redis = RedisRestore(target, survey, mode: mode, snapshot: source.head.createdAt &+ (source.end?.content ?? 0))
+        redis = RedisRestore(
+            target, survey, mode: mode, snapshot: source.head.createdAt &+ (source.trailer?.content ?? 0))
         if source.head.isPointInTime != true, survey.databases.values.contains(where: { $0.largestStructure != nil }) {
             Output.note("warning: the snapshot is not point-in-time, so large Redis collections in it can be corrupt")
         }
-        skippedDatabases = survey.incomplete.sorted().map {
-            "skipped \(RedisRestore.title($0)), because the snapshot was saved while it was being restored; restore it "
+        skippedDatabases = survey.incompleteDatabases.sorted().map {
+            "skipped \(RedisRestore.displayName($0)), because the snapshot was saved while it was being restored; restore it "
                 + "from another snapshot"
         }
         if let redis, survey.expectsNewerWrites(mode) { skippedDatabases += try await redis.skipConflicts(of: source) }
@@ -171,21 +174,22 @@ final class Restore {
         if mode == .replace { try await comparison.deleteExtraKeys(counting: &writer.counts.deleted) }
         try await comparison.verify(&writer.counts, source: source)
         var counts: RestoreCounts = writer.counts
-        var problems: [String] = try await redis?.resumeAll(except: counts.corrupt) ?? []
+        var problems: [String] = try await redis?.resumeAll(except: counts.corruptDatabases) ?? []
         Output.note(counts.summary(mode))
         if survey.expectsNewerWrites(mode) { for note in counts.acceptNewerWrites() { Output.note(note) } }
-        if counts.shortened > 0 {
+        if counts.shortenedTTLs > 0 {
             Output.note(
-                "warning: shortened the TTL of \(counted(counts.shortened, "key")) to 100 years; longer ones need "
+                "warning: shortened the TTL of \(counted(counts.shortenedTTLs, "key")) to 100 years; longer ones need "
                     + "cluster level \(RestoreTarget.fullRestoreLevel)")
         }
         // If a restore of lost partitions has skipped a Redis database, report the restore as interrupted, so that
         // `kv status` keeps reminding the operator to restore the partitions.
-        let unsuccessful: AuditRecord.Outcome =
+        let failureOutcome: AuditRecord.Outcome =
             survey.expectsNewerWrites(mode) && !skippedDatabases.isEmpty ? .interrupted : .failed
-        await report(counts.failure(mode, others: problems + skippedDatabases) == nil ? .ok : unsuccessful)
+        await reportOutcome(
+            counts.failure(mode, otherProblems: problems + skippedDatabases) == nil ? .ok : failureOutcome)
         // Restore the tokens last, because that can revoke the token that runs the restore.
         problems += await tokens.apply()
-        if let failure = counts.failure(mode, others: problems + skippedDatabases) { throw failure }
+        if let failure = counts.failure(mode, otherProblems: problems + skippedDatabases) { throw failure }
     }
 }

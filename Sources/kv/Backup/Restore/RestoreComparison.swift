@@ -11,8 +11,8 @@ struct RestoreComparison {
     let redis: RedisRestore?
 
     /// Returns the planned changes, the existing keys that differ, and the keys that `--replace` deletes.
-    func plan() async throws -> (table: Table, different: KeySample, extra: [RestoreTarget.Obsolete]) {
-        var obsolete: [RestoreTarget.Obsolete] = []
+    func plan() async throws -> (table: Table, different: KeySample, extra: [RestoreTarget.KeyToDelete]) {
+        var keysToDelete: [RestoreTarget.KeyToDelete] = []
         var (same, different, extra): (Int, KeySample, KeySample) = (0, KeySample(), KeySample())
         try await scan { stored, comparison in
             if mode == .replace, let record = RedisRecord(stored.entry) { redis?.add(stored: record) }
@@ -21,7 +21,7 @@ struct RestoreComparison {
             case .different: different.add(stored.entry.key)
             case .extra:
                 extra.add(stored.entry.key)
-                if mode == .replace { obsolete.append(RestoreTarget.Obsolete(stored)) }
+                if mode == .replace { keysToDelete.append(RestoreTarget.KeyToDelete(stored)) }
             case .ignored: break
             }
         }
@@ -30,18 +30,18 @@ struct RestoreComparison {
         table.add(mode == .keep ? "skip (different)" : "overwrite", String(different.count), different.description)
         if mode == .replace { table.add("delete", String(extra.count), extra.description) }
         table.add("none", String(same), "")
-        return (table, different, obsolete)
+        return (table, different, keysToDelete)
     }
 
     /// Deletes the keys that the snapshot does not have, and adds their number to `deleted`.
     func deleteExtraKeys(counting deleted: inout Int) async throws {
-        var extra: [RestoreTarget.Obsolete] = []
-        try await scan { if $1 == .extra { extra.append(RestoreTarget.Obsolete($0)) } }
+        var extra: [RestoreTarget.KeyToDelete] = []
+        try await scan { if $1 == .extra { extra.append(RestoreTarget.KeyToDelete($0)) } }
         try await delete(extra, counting: &deleted)
     }
 
-    func delete(_ keys: [RestoreTarget.Obsolete], counting deleted: inout Int) async throws {
-        try await RestoreTarget.each(keys) { [target] in
+    func delete(_ keys: [RestoreTarget.KeyToDelete], counting deleted: inout Int) async throws {
+        try await RestoreTarget.forEachConcurrently(keys) { [target] in
             try await target.delete($0)
         } done: {
             if $1 { deleted += 1 }
@@ -51,15 +51,15 @@ struct RestoreComparison {
     /// Reads the keys back, and records in `counts` the keys that another client has changed.
     func verify(_ counts: inout RestoreCounts, source: RestoreSource) async throws {
         func report(_ entry: ImportEntry) {
-            counts.changed.add(entry.key)
-            if let record = RedisRecord(entry) { counts.corrupt.insert(record.database) }
+            counts.changedKeys.add(entry.key)
+            if let record = RedisRecord(entry) { counts.corruptDatabases.insert(record.database) }
         }
         try await scan { stored, comparison in
             if comparison == .different || comparison == .extra && mode == .replace { report(stored.entry) }
         }
         let now: UInt64 = WallClock.milliseconds()
         let missing: Int = survey.index.missingCount(now: now)
-        let total: Int = counts.changed.count + missing
+        let total: Int = counts.changedKeys.count + missing
         if missing > 0, source.canRewind {
             try source.rewind()
             while let frame = try source.next() {
@@ -67,14 +67,14 @@ struct RestoreComparison {
             }
         }
         // The index stores only hashes, so missing keys from a pipe can be counted but not named.
-        counts.changed.count = total
+        counts.changedKeys.count = total
     }
 
-    private func scan(_ visit: (RestoreTarget.Stored, SnapshotIndex.Comparison) -> Void) async throws {
+    private func scan(_ visit: (RestoreTarget.StoredEntry, SnapshotIndex.Comparison) -> Void) async throws {
         survey.index.beginScan()
-        guard let prefix = mode == .replace ? survey.scope : survey.commonPrefix else { return }
+        guard let prefix = mode == .replace ? survey.keyPrefix : survey.commonPrefix else { return }
         let bar = ProgressBar()
-        defer { bar.end() }
+        defer { bar.erase() }
         var count: UInt64 = 0
         try await target.scan(prefix) { stored in
             if survey.covers(stored.entry) { visit(stored, compare(stored.entry)) }
@@ -86,7 +86,7 @@ struct RestoreComparison {
     private func compare(_ entry: ImportEntry) -> SnapshotIndex.Comparison {
         if let record = RedisRecord(entry) {
             if record.role == .deduplication { return .ignored }
-            if record.role == .root, redis?.paused.contains(record.database) == true { return .ignored }
+            if record.role == .root, redis?.pausedDatabases.contains(record.database) == true { return .ignored }
         }
         return survey.index.compare(entry)
     }

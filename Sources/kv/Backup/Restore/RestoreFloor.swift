@@ -14,26 +14,31 @@ struct RestoreFloor {
     private let target: RestoreTarget
     /// The cluster's backup capabilities; `nil` if it does not support version floors.
     private let support: BackupSupport?
-    private let minimum: UInt64
+    private let originalClusterCounter: UInt64
     /// Query parameters that record in the audit trail which keys the restore covers.
-    private let scope: String
+    private let auditQuery: String
     private let startedAt = WallClock.milliseconds()
-    private var floor: UInt64 = 0
+    private var currentFloor: UInt64 = 0
 
     /// Whether the cluster has recorded the start of the restore.
     private(set) var isStartRecorded: Bool = false
 
     /// If the versions cannot be raised, throws if `isRequired` is set, and otherwise prints a warning.
     /// - Parameters:
-    ///   - minimum: a ballot counter of the original cluster, which may be higher than any in the snapshot's records.
-    ///   - scope: see `SnapshotSurvey.auditParameters`.
-    init(_ target: RestoreTarget, above minimum: UInt64, isRequired: Bool, scope: [(String, String?)] = [])
+    ///   - originalClusterCounter: a ballot counter of the original cluster, which may be higher than any in the
+    ///     snapshot's records.
+    ///   - auditQuery: see `SnapshotSurvey.auditParameters`.
+    init(
+        _ target: RestoreTarget, above originalClusterCounter: UInt64, isRequired: Bool,
+        auditQuery: [(String, String?)] = []
+    )
         throws(CommandFailure)
     {
-        self.scope = scope.compactMap { name, value in value.map { "&\(name)=\($0.percentEncoded)" } }.joined()
+        self.auditQuery = auditQuery.compactMap { name, value in value.map { "&\(name)=\($0.percentEncoded)" } }
+            .joined()
         self.target = target
         support = target.support
-        self.minimum = minimum
+        self.originalClusterCounter = originalClusterCounter
         guard support?.mayRaiseVersions != true else { return }
         let message =
             "cannot raise versions above those of the original cluster, so old ETags and fencing tokens are unsafe; "
@@ -47,43 +52,43 @@ struct RestoreFloor {
     /// Raises the versions above the ballot counter `highest`. If the disks are full, it retries for a limited time.
     /// - Parameter freeSpace: called at most once, if the disks are too full for the elections that raise versions.
     mutating func raise(above highest: UInt64, freeSpace: (() async throws -> Void)? = nil) async throws {
-        var deadline: ContinuousClock.Instant? = freeSpace == nil ? .now + WritePurpose.spaceTimeout : nil
+        var deadline: ContinuousClock.Instant? = freeSpace == nil ? .now + WritePurpose.freeSpaceTimeout : nil
         while true {
-            do { return try await raiseAll(above: highest) } catch let failure as CommandFailure
+            do { return try await raiseAllPartitions(above: highest) } catch let failure as CommandFailure
                 where failure.isDiskFull
             {
-                guard .now < deadline ?? .now + WritePurpose.spaceTimeout else { throw failure }
+                guard .now < deadline ?? .now + WritePurpose.freeSpaceTimeout else { throw failure }
                 if deadline == nil, let freeSpace {
                     await recordStart()
                     try await freeSpace()
                 }
-                deadline = deadline ?? .now + WritePurpose.spaceTimeout
+                deadline = deadline ?? .now + WritePurpose.freeSpaceTimeout
             }
         }
     }
 
     /// Raises the versions of every partition, because keys that are not in the snapshot, such as released locks, also
     /// had versions.
-    private mutating func raiseAll(above highest: UInt64) async throws {
+    private mutating func raiseAllPartitions(above highest: UInt64) async throws {
         guard let support else { return }
         guard support.mayRaiseVersions else { return await recordStart() }
-        let (counter, partitions): (UInt64, Int) = (max(highest, minimum), support.partitions)
-        guard let wanted = VersionFloor.above(counter, now: startedAt) else {
+        let (counter, partitions): (UInt64, Int) = (max(highest, originalClusterCounter), support.partitions)
+        guard let newFloor = VersionFloor.firstCounterAbove(counter, now: startedAt) else {
             throw CommandFailure(.error, "cannot raise versions above \(counter): the limit is about 2^61")
         }
-        guard wanted > floor else { return }
+        guard newFloor > currentFloor else { return }
         // Raise partition 0 first. Snapshot headers record the counter of partition 0, so that counter must not be
         // lower than the other partitions' counters after an interrupted restore.
-        try await Self.raise(0, to: wanted, target, scope: scope)
+        try await Self.raise(0, to: newFloor, target, scope: auditQuery)
         isStartRecorded = true
         try await withThrowingTaskGroup(of: Void.self) { [target] group in
             for partition in 1..<partitions {
                 if partition > Self.concurrency { try await group.next() }
-                group.addTask { try await Self.raise(partition, to: wanted, target) }
+                group.addTask { try await Self.raise(partition, to: newFloor, target) }
             }
             try await group.waitForAll()
         }
-        floor = wanted
+        currentFloor = newFloor
     }
 
     /// Records the start of the restore in the cluster, without raising versions. Servers recognize the start by the
@@ -91,7 +96,7 @@ struct RestoreFloor {
     private mutating func recordStart() async {
         guard !isStartRecorded else { return }
         isStartRecorded = true
-        _ = try? await Self.post("/restore/floor?partition=0&counter=1", target.client, scope: scope)
+        _ = try? await Self.post("/restore/floor?partition=0&counter=1", target.client, scope: auditQuery)
     }
 
     /// Sends the request, and repeats it without the query parameters in `scope` if it is rejected. Releases before
@@ -100,7 +105,7 @@ struct RestoreFloor {
         -> ServerResponse
     {
         do { return try await client.request(.post, path + scope) } catch {
-            guard error.status == 400, !scope.isEmpty else { throw error }
+            guard error.httpStatus == 400, !scope.isEmpty else { throw error }
             return try await client.request(.post, path)
         }
     }
@@ -111,12 +116,12 @@ struct RestoreFloor {
         async throws
     {
         try await withThrowingTaskGroup(of: Void.self) { group in
-            group.addTask { try await request(partition, counter, target.client, scope: scope) }
+            group.addTask { try await requestFloor(partition, counter, target.client, scope: scope) }
             group.addTask {
                 while true {
                     try await Task.sleep(for: .seconds(1))
-                    guard let full = await target.diskFullError(in: partition) else { continue }
-                    throw WritePurpose.diskFullFailure(full, "cannot raise the cluster's versions")
+                    guard let diskFullError = await target.diskFullError(in: partition) else { continue }
+                    throw WritePurpose.diskFullFailure(diskFullError, "cannot raise the cluster's versions")
                 }
             }
             defer { group.cancelAll() }
@@ -125,7 +130,7 @@ struct RestoreFloor {
     }
 
     /// Sends the request with retries. It is idempotent, so an unknown outcome can be retried too.
-    private static func request(_ partition: Int, _ counter: UInt64, _ client: CommandClient, scope: String)
+    private static func requestFloor(_ partition: Int, _ counter: UInt64, _ client: CommandClient, scope: String)
         async throws
     {
         try await Retry(for: .seconds(60)).run {

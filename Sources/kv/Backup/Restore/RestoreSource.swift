@@ -4,7 +4,7 @@ import KVSnapshot
 /// Reads the frames (batches of records) of a snapshot. A pipe can be read only once, unless its remainder is spooled
 /// to a temporary file.
 final class RestoreSource {
-    private final class Feed {
+    private final class ByteSource {
         let input: SnapshotInput
         var spool: FileDescriptor?
 
@@ -15,47 +15,47 @@ final class RestoreSource {
         }
     }
 
-    private let feed: Feed
+    private let byteSource: ByteSource
     private let directory: String
     private var reader: SnapshotReader
     /// The point to which a spooled pipe rewinds: the last frame that was read from the pipe, and the reader's state
     /// after that frame.
-    private var start: (frame: [SnapshotRecord], reader: SnapshotReader)?
-    private var pending: [SnapshotRecord]?
+    private var rewindPoint: (frame: [SnapshotRecord], reader: SnapshotReader)?
+    private var replayedFrame: [SnapshotRecord]?
 
     init(_ input: SnapshotInput, temporaryDirectory: String) throws {
-        feed = Feed(input)
+        byteSource = ByteSource(input)
         directory = temporaryDirectory
-        reader = try SnapshotReader(read: feed.read)
+        reader = try SnapshotReader(read: byteSource.read)
     }
 
     var head: SnapshotHead { reader.head }
     /// The snapshot's trailer; `nil` until the current pass has verified the whole snapshot.
-    var end: SnapshotEnd? { reader.end }
-    var canRewind: Bool { start != nil || feed.input.canRewind }
+    var trailer: SnapshotEnd? { reader.end }
+    var canRewind: Bool { rewindPoint != nil || byteSource.input.canRewind }
 
-    func next() throws -> [SnapshotRecord]? { try pending.take() ?? reader.next() }
+    func next() throws -> [SnapshotRecord]? { try replayedFrame.take() ?? reader.next() }
 
     func rewind() throws {
-        guard let start, let spool = feed.spool else {
-            try feed.input.rewind()
-            reader = try SnapshotReader(read: feed.read)
+        guard let rewindPoint, let spool = byteSource.spool else {
+            try byteSource.input.rewind()
+            reader = try SnapshotReader(read: byteSource.read)
             return
         }
         try spool.rewind()
-        (pending, reader) = (start.frame, start.reader)
+        (replayedFrame, reader) = (rewindPoint.frame, rewindPoint.reader)
     }
 
     /// Spools the rest of a pipe to a temporary file, so that `rewind` can return to `frame`, which must be the last
     /// frame that was read.
-    func keep(from frame: [SnapshotRecord] = []) throws {
+    func makeRewindable(from frame: [SnapshotRecord] = []) throws {
         guard !canRewind else { return }
         let spool: FileDescriptor
         do { spool = try FileDescriptor(temporaryIn: directory) } catch { throw failure(error.reason) }
-        while case let bytes = try feed.input.read(1 << 20), !bytes.isEmpty {
+        while case let bytes = try byteSource.input.read(1 << 20), !bytes.isEmpty {
             do { try spool.write(bytes) } catch { throw failure(error.reason) }
         }
-        (feed.spool, start) = (spool, (frame, reader))
+        (byteSource.spool, rewindPoint) = (spool, (frame, reader))
         try rewind()
     }
 

@@ -6,20 +6,21 @@ import KVSnapshot
 
 /// The cluster that a snapshot is restored into.
 struct RestoreTarget: Sendable {
-    struct Stored: Sendable {
+    /// A key that exists in the target, with its current version.
+    struct StoredEntry: Sendable {
         let entry: ImportEntry
         let version: KVProtocols.Version
     }
 
     /// A key that exists in the target and is to be deleted. Only a hash of its value is kept in memory.
-    struct Obsolete: Sendable {
+    struct KeyToDelete: Sendable {
         let key: Key
         let version: KVProtocols.Version
         let valueHash: Int
         let expiresAt: UInt64
         let redisRole: RedisRecord.Role?
 
-        init(_ stored: Stored) {
+        init(_ stored: StoredEntry) {
             redisRole = RedisRecord(stored.entry)?.role
             key = stored.entry.key
             version = stored.version
@@ -34,7 +35,7 @@ struct RestoreTarget: Sendable {
 
     let client: CommandClient
     let store: StoreClient
-    let name: String
+    let clusterName: String
     /// The cluster's backup capabilities; `nil` below cluster version 8.
     let support: BackupSupport?
     let temporaryDirectory: String
@@ -46,19 +47,19 @@ struct RestoreTarget: Sendable {
         client = options.client()
         // Send one request without retries first, so that a wrong address does not look like a temporarily busy
         // cluster.
-        name = try await client.document("/health", as: ClusterNameDocument.self).cluster
+        clusterName = try await client.fetchDocument("/health", as: ClusterNameDocument.self).cluster
         support = try await BackupSupport.fetch(from: client)
-        store = try await client.store()
+        store = try await client.makeStoreClient()
     }
 
     var hasFullRestoreLevel: Bool { support?.level ?? 0 >= Self.fullRestoreLevel }
 
     /// Visits the keys with a prefix. Uses the binary backup pages, because JSON can make a value six times as long.
-    func scan(_ prefix: [UInt8], _ visit: (Stored) -> Void) async throws {
+    func scan(_ prefix: [UInt8], _ visit: (StoredEntry) -> Void) async throws {
         let text = String(decoding: prefix, as: UTF8.self)
         let retry = Retry(for: .seconds(60))
         do {
-            guard let support else { return try await list(text, retry, visit) }
+            guard let support else { return try await scanByListing(text, retry, visit) }
             let download = PartitionDownload(
                 client: client, target: options, prefix: text.isEmpty ? nil : text,
                 temporaryDirectory: temporaryDirectory, retry: retry, reportsRestarts: false)
@@ -67,7 +68,7 @@ struct RestoreTarget: Sendable {
                 try pages.replay { page in
                     let now: UInt64 = WallClock.milliseconds()
                     for saved in try BackupPage(page).records() where saved.isLive(at: now) {
-                        visit(Stored(entry: ImportEntry(saved), version: saved.record.version))
+                        visit(StoredEntry(entry: ImportEntry(saved), version: saved.record.version))
                     }
                 }
             }
@@ -79,16 +80,16 @@ struct RestoreTarget: Sendable {
         }
     }
 
-    private func list(_ prefix: String, _ retry: Retry, _ visit: (Stored) -> Void) async throws {
+    private func scanByListing(_ prefix: String, _ retry: Retry, _ visit: (StoredEntry) -> Void) async throws {
         var cursor: String?
         repeat {
             let path: String = options.query(
                 "/keys",
-                [("prefix", prefix), ("limit", String(List.pageLength)), ("cursor", cursor), ("values", "true")])
-            let page: KeysDocument = try await SaveSnapshot.page(retry) {
-                try await client.document(path, as: KeysDocument.self)
+                [("prefix", prefix), ("limit", String(List.keysPerPage)), ("cursor", cursor), ("values", "true")])
+            let page: KeysDocument = try await SaveSnapshot.fetchCompletePage(retry) {
+                try await client.fetchDocument(path, as: KeysDocument.self)
             }
-            for document in page.keys { visit(try Self.stored(document)) }
+            for document in page.keys { visit(try Self.storedEntry(document)) }
             cursor = page.nextCursor
         } while cursor != nil
     }
@@ -102,7 +103,7 @@ struct RestoreTarget: Sendable {
 
     /// Deletes a key, unless it has been written since it was listed.
     /// - Returns: `false` if the key was kept because of such a write.
-    func delete(_ stored: Obsolete) async throws -> Bool {
+    func delete(_ stored: KeyToDelete) async throws -> Bool {
         let key: String = stored.key.description
         var version: KVProtocols.Version = stored.version
         return try await retrying(stored.key) {
@@ -162,7 +163,7 @@ struct RestoreTarget: Sendable {
     }
 
     /// Returns the reason why the cluster rejects a value of this size, or `nil` if it accepts the size.
-    func rejection(of size: SnapshotSurvey.Size) async throws -> String? {
+    func rejectionReason(of size: SnapshotSurvey.ValueSize) async throws -> String? {
         try await retrying(size.key) {
             do throws(StoreError) {
                 try await probe(size.key.description, length: size.length)
@@ -177,33 +178,33 @@ struct RestoreTarget: Sendable {
     }
 
     /// Runs a request for each item, several at a time. The results have the order of the items.
-    static func map<Item: Sendable, Response: Sendable>(
+    static func mapConcurrently<Item: Sendable, Response: Sendable>(
         _ items: [Item], _ request: @escaping @Sendable (Item) async throws -> Response
     ) async throws -> [Response] {
         var responses: [Response] = []
-        try await each(items, request) { responses.append($1) }
+        try await forEachConcurrently(items, request) { responses.append($1) }
         return responses
     }
 
     /// Runs a request for each item, several at a time, and then passes the results to `done` in the order of the
     /// items. After an error, the requests in flight still finish and their results reach `done`, so that counts stay
     /// accurate.
-    static func each<Item: Sendable, Response: Sendable>(
+    static func forEachConcurrently<Item: Sendable, Response: Sendable>(
         _ items: [Item], _ request: @escaping @Sendable (Item) async throws -> Response, done: (Item, Response) -> Void
     ) async throws {
         var responses: [(Int, Response)] = []
         var failure: (any Error)?
         await withThrowingTaskGroup(of: (Int, Response).self) { group in
-            var waiting = items.enumerated().makeIterator()
+            var remainingItems = items.enumerated().makeIterator()
             for _ in 0..<concurrency {
-                if let (index, item) = waiting.next() { group.addTask { (index, try await request(item)) } }
+                if let (index, item) = remainingItems.next() { group.addTask { (index, try await request(item)) } }
             }
             while let result = await group.nextResult() {
                 switch result {
                 case .success(let response): responses.append(response)
                 case .failure(let error): failure = failure ?? error
                 }
-                guard failure == nil, let (index, item) = waiting.next() else { continue }
+                guard failure == nil, let (index, item) = remainingItems.next() else { continue }
                 group.addTask { (index, try await request(item)) }
             }
         }
@@ -211,11 +212,11 @@ struct RestoreTarget: Sendable {
         if let failure { throw failure }
     }
 
-    private static func stored(_ document: EntryDocument) throws -> Stored {
+    private static func storedEntry(_ document: EntryDocument) throws -> StoredEntry {
         guard let version = KVProtocols.Version(document.version), let value = document.bytes else {
             throw CommandFailure(.error, "cannot parse a listing; check that the server version is compatible")
         }
         let entry = ImportEntry(key: try Key(document.key), value: value, expiresAt: document.expiresAt ?? 0)
-        return Stored(entry: entry, version: version)
+        return StoredEntry(entry: entry, version: version)
     }
 }

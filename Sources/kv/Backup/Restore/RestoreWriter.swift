@@ -16,17 +16,17 @@ final class RestoreWriter {
         self.mode = mode
         writer = ImportWriter(
             store: target.store, overwrites: mode != .keep, isDryRun: false, purpose: .restoring,
-            isExpiryExact: target.hasFullRestoreLevel)
+            sendsAbsoluteExpiry: target.hasFullRestoreLevel)
     }
 
-    func endProgress() { bar.end() }
+    func endProgress() { bar.erase() }
 
     /// Writes a batch of snapshot records with one request per key, because transactions have lower limits, and older
     /// clusters do not support them.
     /// - Parameter redis: `nil` while a pipe is streamed. Streaming ends at the first Redis record.
     func write(_ frame: [SnapshotRecord], redis: RedisRestore?) async throws {
         let now: UInt64 = WallClock.milliseconds()
-        var (entries, replies): ([ImportEntry], [ImportEntry]) = ([], [])
+        var (entries, deduplicationEntries): ([ImportEntry], [ImportEntry]) = ([], [])
         for saved in frame {
             let entry = ImportEntry(saved)
             guard survey.covers(entry) else { continue }
@@ -35,62 +35,65 @@ final class RestoreWriter {
                 counts.deletedOrExpired += 1
                 survey.index.remove(entry.key)
             } else if record?.role == .deduplication {
-                replies.append(entry)
-            } else if let record, record.role == .root, redis?.paused.contains(record.database) == true {
+                deduplicationEntries.append(entry)
+            } else if let record, record.role == .root, redis?.pausedDatabases.contains(record.database) == true {
                 // Writing the root would end the database's pause, so `RedisRestore.resumeAll` writes it at the end.
                 counts.written += 1
                 survey.index.remove(entry.key)
             } else {
-                if let record, redis?.isUnprotected(record) == true { survey.index.ignore(entry.key) }
+                if let record, redis?.mayChangeDuringRestore(record) == true { survey.index.ignore(entry.key) }
                 entries.append(entry)
             }
         }
-        try await RestoreTarget.each(entries) { [writer] in
+        try await RestoreTarget.forEachConcurrently(entries) { [writer] in
             try await writer.write([$0])
         } done: {
-            count($0, $1, now: now)
+            recordOutcome($0, $1, now: now)
         }
-        try await write(deduplicationRecords: replies)
-        bar.show("restoring", UInt64(counts.all), of: redis == nil ? 0 : survey.records)
+        try await write(deduplicationRecords: deduplicationEntries)
+        bar.show("restoring", UInt64(counts.processedCount), of: redis == nil ? 0 : survey.recordCount)
     }
 
     /// Writes the deduplication records of Redis listeners that the target does not have. An existing record is never
     /// replaced, because reverting it could make the leader apply a resent batch twice.
     private func write(deduplicationRecords entries: [ImportEntry]) async throws {
-        let keeping = ImportWriter(
+        let nonOverwritingWriter = ImportWriter(
             store: writer.store, overwrites: false, isDryRun: false, purpose: .restoring,
-            isExpiryExact: writer.isExpiryExact)
-        for outcome in try await RestoreTarget.map(entries, { try await keeping.write([$0]) }) {
-            counts.written += outcome.written
-            counts.present += outcome.present + outcome.different.count
-            counts.deletedOrExpired += outcome.expired
+            sendsAbsoluteExpiry: writer.sendsAbsoluteExpiry)
+        for outcome in try await RestoreTarget.mapConcurrently(entries, { try await nonOverwritingWriter.write([$0]) })
+        {
+            counts.written += outcome.writtenCount
+            counts.alreadyPresent += outcome.alreadyPresentCount + outcome.conflictingKeys.count
+            counts.deletedOrExpired += outcome.expiredCount
             if let failure = outcome.failures.first { reportRejection(failure) }
         }
     }
 
     private func reportRejection(_ failure: String) {
-        bar.end()
+        bar.erase()
         Output.note("cannot restore \(failure)")
         counts.rejected += 1
     }
 
-    private func count(_ entry: ImportEntry, _ outcome: ImportOutcome, now: UInt64) {
-        counts.written += outcome.written
-        counts.present += outcome.present
-        counts.deletedOrExpired += outcome.expired
-        if outcome.written > 0, !writer.isExpiryExact, entry.expiresAt > now + ImportWriter.maximumTTLMilliseconds {
-            counts.shortened += 1
+    private func recordOutcome(_ entry: ImportEntry, _ outcome: ImportOutcome, now: UInt64) {
+        counts.written += outcome.writtenCount
+        counts.alreadyPresent += outcome.alreadyPresentCount
+        counts.deletedOrExpired += outcome.expiredCount
+        if outcome.writtenCount > 0, !writer.sendsAbsoluteExpiry,
+            entry.expiresAt > now + ImportWriter.maximumTTLMilliseconds
+        {
+            counts.shortenedTTLs += 1
         }
-        if outcome.expired > 0 { survey.index.remove(entry.key) }
-        guard !outcome.different.isEmpty || !outcome.failures.isEmpty else { return }
+        if outcome.expiredCount > 0 { survey.index.remove(entry.key) }
+        guard !outcome.conflictingKeys.isEmpty || !outcome.failures.isEmpty else { return }
         if let failure = outcome.failures.first {
             reportRejection(failure)
         } else {
-            counts.different.add(entry.key)
+            counts.differingKeys.add(entry.key)
         }
         survey.index.ignore(entry.key)
         guard let record = RedisRecord(entry) else { return }
-        if record.role == .structure { counts.corrupt.insert(record.database) }
+        if record.role == .structure { counts.corruptDatabases.insert(record.database) }
         // Remove the key from the index, so that `--replace` deletes it from the target. Its old value may refer to
         // pages that are about to be deleted.
         if mode == .replace, !outcome.failures.isEmpty { survey.index.remove(entry.key) }

@@ -5,14 +5,16 @@ import KVProtocols
 /// command again resolves a collision.
 struct SnapshotIndex {
     enum Comparison {
+        /// A key of the target matches the snapshot, has another value or expiry, or is not in the snapshot.
         case same, different, extra
         /// The key has already been reported, or may change legitimately.
         case ignored
     }
 
     private struct Item {
-        var value: Int
+        var valueHash: Int
         var expiresAt: UInt64
+        /// Whether the record has the role `RedisRecord.Role.structure`.
         var isStructure: Bool
         var isIgnored = false
         var lastScan: UInt32 = 0
@@ -22,42 +24,43 @@ struct SnapshotIndex {
     private static let clockToleranceMilliseconds: UInt64 = 60_000
 
     private let isExpiryExact: Bool
-    private var items: [Int: Item] = [:]
-    private var scan: UInt32 = 0
+    private var itemsByKeyHash: [Int: Item] = [:]
+    private var currentScan: UInt32 = 0
 
     init(isExpiryExact: Bool) { self.isExpiryExact = isExpiryExact }
 
     mutating func add(_ entry: ImportEntry, isStructure: Bool) {
-        items[entry.key.bytes.hashValue] = Item(
-            value: Self.hash(entry.value), expiresAt: entry.expiresAt, isStructure: isStructure)
+        itemsByKeyHash[entry.key.bytes.hashValue] = Item(
+            valueHash: Self.hash(entry.value), expiresAt: entry.expiresAt, isStructure: isStructure)
     }
 
-    mutating func remove(_ key: Key) { items[key.bytes.hashValue] = nil }
-    mutating func ignore(_ key: Key) { items[key.bytes.hashValue]?.isIgnored = true }
-    func isStructure(_ key: Key) -> Bool { items[key.bytes.hashValue]?.isStructure == true }
+    mutating func remove(_ key: Key) { itemsByKeyHash[key.bytes.hashValue] = nil }
+    mutating func ignore(_ key: Key) { itemsByKeyHash[key.bytes.hashValue]?.isIgnored = true }
+    func isStructure(_ key: Key) -> Bool { itemsByKeyHash[key.bytes.hashValue]?.isStructure == true }
 
     /// Starts a new scan of the target. Every key counts as missing until it is passed to `compare`.
-    mutating func beginScan() { scan &+= 1 }
+    mutating func beginScan() { currentScan &+= 1 }
 
     mutating func compare(_ stored: ImportEntry) -> Comparison {
-        guard let index = items.index(forKey: stored.key.bytes.hashValue) else { return .extra }
-        items.values[index].lastScan = scan
-        let item: Item = items.values[index]
+        guard let index = itemsByKeyHash.index(forKey: stored.key.bytes.hashValue) else { return .extra }
+        itemsByKeyHash.values[index].lastScan = currentScan
+        let item: Item = itemsByKeyHash.values[index]
         if item.isIgnored { return .ignored }
-        let hasSameExpiry: Bool = ImportWriter.isRestored(item.expiresAt, as: stored.expiresAt, isExact: isExpiryExact)
-        return hasSameExpiry && item.value == Self.hash(stored.value) ? .same : .different
+        let hasSameExpiry: Bool = ImportWriter.expiryMatches(
+            item.expiresAt, stored: stored.expiresAt, isExact: isExpiryExact)
+        return hasSameExpiry && item.valueHash == Self.hash(stored.value) ? .same : .different
     }
 
     /// The number of keys that the scan has not found, including those that are about to expire.
-    var unseenCount: Int { items.values.count { $0.lastScan != scan } }
+    var unseenCount: Int { itemsByKeyHash.values.count { $0.lastScan != currentScan } }
 
-    func missingCount(now: UInt64) -> Int { items.values.count { isMissing($0, now: now) } }
+    func missingCount(now: UInt64) -> Int { itemsByKeyHash.values.count { isMissing($0, now: now) } }
     func isMissing(_ key: Key, now: UInt64) -> Bool {
-        items[key.bytes.hashValue].map { isMissing($0, now: now) } ?? false
+        itemsByKeyHash[key.bytes.hashValue].map { isMissing($0, now: now) } ?? false
     }
 
     private func isMissing(_ item: Item, now: UInt64) -> Bool {
-        item.lastScan != scan && !item.isIgnored
+        item.lastScan != currentScan && !item.isIgnored
             && (item.expiresAt == 0 || item.expiresAt > now + Self.clockToleranceMilliseconds)
     }
 

@@ -4,17 +4,20 @@ import KVSnapshot
 
 /// The facts that a restore collects about a snapshot before it writes.
 final class SnapshotSurvey {
-    struct Size {
+    struct ValueSize {
         let key: Key
         let length: Int
     }
 
+    /// What the restore knows about one Redis database.
     struct Database {
         var root: ImportEntry?
         var isCertainlyRedis = false
         var hasDependentRecords = false
+        /// Whether the database has a record that needs the cluster version `RestoreTarget.fullRestoreLevel`.
         var needsFullRestoreLevel: Bool = false
-        var largestStructure: Size?
+        /// The database's largest record with the role `RedisRecord.Role.structure`.
+        var largestStructure: ValueSize?
 
         mutating func add(_ record: RedisRecord) {
             isCertainlyRedis = isCertainlyRedis || record.isCertainlyRedis
@@ -23,35 +26,38 @@ final class SnapshotSurvey {
     }
 
     /// The prefix of the keys to restore.
-    let scope: [UInt8]
+    let keyPrefix: [UInt8]
     let partitions: PartitionSelection?
     var index: SnapshotIndex
     /// The Redis databases, by their prefixes.
     private(set) var databases: [String: Database] = [:]
     /// The databases that were being restored when the snapshot was saved. They are left unchanged in the target.
-    private(set) var incomplete: Set<String> = []
-    private var excluded: Set<String> = []
-    private(set) var highestCounter: UInt64 = 0
-    private(set) var largest: Size?
-    private(set) var records: UInt64 = 0
+    private(set) var incompleteDatabases: Set<String> = []
+    private var excludedDatabases: Set<String> = []
+    private(set) var highestBallotCounter: UInt64 = 0
+    private(set) var largestValue: ValueSize?
+    private(set) var recordCount: UInt64 = 0
     private var commonPrefixBytes: [UInt8]?
 
-    init(scope: [UInt8], partitions: PartitionSelection? = nil, isExpiryExact: Bool) {
-        self.scope = scope
+    init(keyPrefix: [UInt8], partitions: PartitionSelection? = nil, isExpiryExact: Bool) {
+        self.keyPrefix = keyPrefix
         self.partitions = partitions
         index = SnapshotIndex(isExpiryExact: isExpiryExact)
     }
 
     /// The partitions and prefix that the restore covers, as parameters for the audit trail.
     var auditParameters: [(String, String?)] {
-        [("partitions", partitions?.label), ("prefix", scope.isEmpty ? nil : String(decoding: scope, as: UTF8.self))]
+        [
+            ("partitions", partitions?.label),
+            ("prefix", keyPrefix.isEmpty ? nil : String(decoding: keyPrefix, as: UTF8.self)),
+        ]
     }
 
     /// Whether the target is expected to have writes that are newer than the snapshot. After lost partitions have been
     /// recovered, clients can write to them before and during their restore, and the restore keeps those writes.
     func expectsNewerWrites(_ mode: RestoreMode) -> Bool { mode == .keep && partitions != nil }
 
-    private func isSelected(_ key: Key) -> Bool { key.hasPrefix(scope) && partitions?.contains(key) != false }
+    private func isSelected(_ key: Key) -> Bool { key.hasPrefix(keyPrefix) && partitions?.contains(key) != false }
 
     /// The longest common prefix of all live keys; `nil` if there are no such keys. The restore lists only this prefix,
     /// because a token that may write these keys may also list it.
@@ -64,14 +70,15 @@ final class SnapshotSurvey {
     /// Reads and verifies the rest of the snapshot.
     func read(_ source: RestoreSource) throws {
         while let frame = try source.next() { add(frame) }
-        incomplete = Set(databases.filter { $1.root.flatMap { RedisRecord.job(inRoot: $0.value) } != nil }.keys)
-        try exclude(databases: incomplete, of: source)
+        incompleteDatabases = Set(
+            databases.filter { $1.root.flatMap { RedisRecord.job(inRoot: $0.value) } != nil }.keys)
+        try exclude(databases: incompleteDatabases, of: source)
     }
 
     /// Excludes Redis databases from the restore, so that they stay unchanged in the target.
     func exclude(databases names: Set<String>, of source: RestoreSource) throws {
         guard !names.isEmpty else { return }
-        excluded.formUnion(names)
+        excludedDatabases.formUnion(names)
         for name in names { databases[name] = nil }
         try source.rewind()
         while let frame = try source.next() {
@@ -82,20 +89,20 @@ final class SnapshotSurvey {
     func add(_ frame: [SnapshotRecord]) {
         let now: UInt64 = WallClock.milliseconds()
         for saved in frame {
-            highestCounter = max(highestCounter, saved.record.version.ballot.counter)
+            highestBallotCounter = max(highestBallotCounter, saved.record.version.ballot.counter)
             guard isSelected(saved.key) else { continue }
-            records += 1
+            recordCount += 1
             if saved.isLive(at: now) { add(ImportEntry(saved)) }
         }
     }
 
     /// Whether the restore is responsible for a record of the snapshot or of the target.
     func covers(_ entry: ImportEntry) -> Bool {
-        isSelected(entry.key) && !excluded.contains { entry.key.bytes.starts(with: $0.utf8) }
+        isSelected(entry.key) && !excludedDatabases.contains { entry.key.bytes.starts(with: $0.utf8) }
     }
 
     private func add(_ entry: ImportEntry) {
-        let (record, size) = (RedisRecord(entry), Size(key: entry.key, length: entry.value.count))
+        let (record, size) = (RedisRecord(entry), ValueSize(key: entry.key, length: entry.value.count))
         if let record {
             var database: Database = databases[record.database] ?? Database()
             database.add(record)
@@ -110,7 +117,7 @@ final class SnapshotSurvey {
             if record.role == .deduplication { return }
         }
         index.add(entry, isStructure: record?.role == .structure)
-        if size.length > largest?.length ?? -1 { largest = size }
+        if size.length > largestValue?.length ?? -1 { largestValue = size }
         if commonPrefixBytes.map(entry.key.hasPrefix) != true {
             commonPrefixBytes = zip(commonPrefixBytes ?? entry.key.bytes, entry.key.bytes).prefix { $0 == $1 }.map(\.0)
         }

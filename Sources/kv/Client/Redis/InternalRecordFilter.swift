@@ -6,26 +6,29 @@ struct InternalRecordOptions: ParsableArguments {
     @Flag(
         name: .customLong("internal"),
         help: "Treat the internal records of Redis databases as ordinary keys. Changing them can corrupt a database.")
+    /// Whether `--internal` was given.
     var isRaw: Bool = false
 
     /// Whether a command that reads the keys with this prefix omits internal records. It does not if the prefix selects
     /// them explicitly, as `{jobs}!p/` does.
-    func hides(under prefix: String?) -> Bool { !isRaw && RedisRecordName.mayCoverDatabases(prefix ?? "") }
+    func hidesInternalRecords(under prefix: String?) -> Bool {
+        !isRaw && RedisRecordName.mayCoverDatabases(prefix ?? "")
+    }
 }
 
 /// Removes the internal records of Redis databases from a command's output.
 struct InternalRecordFilter: Sendable {
     let reader: KeyReader
 
-    static func hides(_ key: String, value: [UInt8]?) -> Bool {
+    static func isInternalRecord(_ key: String, value: [UInt8]?) -> Bool {
         guard let name = RedisRecordName(key) else { return false }
-        return name.section == .root ? RedisRecordValue.hasEnvelope(value ?? []) : name.isGenerated
+        return name.section == .root ? RedisRecordValue.hasEnvelope(value ?? []) : name.hasGeneratedIDs
     }
 
     /// Advances a cursor past the section of internal records that it points into, because a section may have millions
     /// of records.
     static func skippingInternalRecords(_ cursor: String) -> String {
-        guard let name = KeyReader.key(of: cursor).flatMap({ RedisRecordName($0) }), name.isGenerated,
+        guard let name = KeyReader.key(of: cursor).flatMap({ RedisRecordName($0) }), name.hasGeneratedIDs,
             let section = name.section
         else { return cursor }
         // Generated names start with a hexadecimal digit, so "g" sorts after all of them.
@@ -38,7 +41,7 @@ struct InternalRecordFilter: Sendable {
         for entry in page.keys {
             var value: [UInt8]?
             if RedisRecordName(entry.key)?.section == .root { value = try await reader.get(entry.key)?.bytes }
-            if !Self.hides(entry.key, value: value) { visible.keys.append(entry) }
+            if !Self.isInternalRecord(entry.key, value: value) { visible.keys.append(entry) }
         }
         visible.nextCursor = page.nextCursor.map(Self.skippingInternalRecords)
         return visible
@@ -48,7 +51,7 @@ struct InternalRecordFilter: Sendable {
     /// of internal records.
     func count(_ prefix: String?, in range: RangeOptions? = nil) async throws -> Int {
         let progress: ProgressBar = ProgressBar()
-        defer { progress.end() }
+        defer { progress.erase() }
         var (total, cursor): (Int, String?) = (0, nil)
         repeat {
             let page: KeysDocument = try await apply(

@@ -5,7 +5,7 @@ struct PrefixDeletion {
     private let reader: KeyReader
     private let databases: RedisDatabases
     private let prefix: String
-    private var deleted: Int = 0
+    private var deletedCount: Int = 0
 
     init(_ reader: KeyReader, prefix: String) {
         self.reader = reader
@@ -19,19 +19,20 @@ struct PrefixDeletion {
         if let name, name.selectsInternalRecords,
             try await ignoringNoQuorum({ try await databases.exists(name.database) }) == true
         {
-            throw RedisWriteGuard.internalRecords(prefix, of: name.database)
+            throw RedisWriteGuard.internalRecordsError(prefix, of: name.database)
         }
-        let covered: [String] = try await ignoringNoQuorum { try await databases.covered(by: prefix) } ?? []
-        if isDryRun { return try await count(hasDatabases: !covered.isEmpty) }
+        let coveredDatabases: [String] =
+            try await ignoringNoQuorum { try await databases.databases(coveredBy: prefix) } ?? []
+        if isDryRun { return try await count(hasDatabases: !coveredDatabases.isEmpty) }
         do {
-            if let name, name.selectsValues { try await deleteLargeCollections(of: name.database) }
-            for database in covered { try await delete(database: database) }
-            deleted += try await request(prefix).delete(all: prefix.isEmpty, dryRun: false)
-            for database in covered { try await requireNoCollections(in: database) }
-        } catch let failure as CommandFailure where deleted > 0 && failure.code != .outcomeUnknown {
-            throw PrefixRequest.stopped(after: deleted, by: failure)
+            if let name, name.selectsRedisKeys { try await deleteLargeCollections(of: name.database) }
+            for database in coveredDatabases { try await delete(database: database) }
+            deletedCount += try await request(prefix).delete(all: prefix.isEmpty, dryRun: false)
+            for database in coveredDatabases { try await requireNoCollections(in: database) }
+        } catch let failure as CommandFailure where deletedCount > 0 && failure.code != .outcomeUnknown {
+            throw PrefixRequest.partialDeleteFailure(after: deletedCount, by: failure)
         }
-        return deleted
+        return deletedCount
     }
 
     private func request(_ prefix: String) -> PrefixRequest { PrefixRequest(reader: reader, prefix: prefix) }
@@ -54,13 +55,13 @@ struct PrefixDeletion {
     private mutating func deleteLargeCollections(of database: String) async throws {
         do {
             guard try await ignoringNoQuorum({ try await databases.hasPages(database) }) == true else { return }
-        } catch let failure as CommandFailure where failure.status == 403 {
+        } catch let failure as CommandFailure where failure.httpStatus == 403 {
             // The token has no permission to list the pages, so only the scan of the values below can find large
             // collections.
         }
         var count: Int = 0
-        defer { deleted += count }
-        try await databases.largeCollections(prefix) { [reader] key in
+        defer { deletedCount += count }
+        try await databases.forEachLargeCollection(prefix) { [reader] key in
             if try await RedisWriteGuard(reader: reader).deleteLargeCollection(key) { count += 1 }
             return true
         }
@@ -69,7 +70,7 @@ struct PrefixDeletion {
     /// Deletes a whole database. The Redis keys are deleted before the internal records, so that an interruption leaves
     /// no collection without its pages.
     private mutating func delete(database: String) async throws {
-        deleted += try await request(database).delete(
+        deletedCount += try await request(database).delete(
             all: false, dryRun: false, after: RedisDatabases.endOfInternalRecords(database))
         for section in RedisRecordName.Section.allCases {
             _ = try await request(database + section.rawValue).delete(all: false, dryRun: false)
@@ -79,12 +80,13 @@ struct PrefixDeletion {
     /// Throws if a large collection or a page remains. A collection that was written during the delete may have lost
     /// its pages or its head record.
     private func requireNoCollections(in database: String) async throws {
-        var remains: Bool = try await databases.hasPages(database)
-        try await databases.largeCollections(database, after: RedisDatabases.endOfInternalRecords(database)) { _ in
-            remains = true
+        var hasLeftovers: Bool = try await databases.hasPages(database)
+        try await databases.forEachLargeCollection(database, after: RedisDatabases.endOfInternalRecords(database)) {
+            _ in
+            hasLeftovers = true
             return false
         }
-        guard remains else { return }
+        guard hasLeftovers else { return }
         throw CommandFailure(
             .outcomeUnknown,
             "clients wrote to the Redis database \(database) while it was deleted, so its remaining collections may be "

@@ -17,7 +17,7 @@ struct RedisDatabases: Sendable {
         var isFound: Bool = false
         try await reader.scan(database + "!", limit: 100) { page in
             for name in page.keys.compactMap({ RedisRecordName($0.key) }) where !isFound {
-                isFound = name.section == .root ? try await root(of: database) != nil : name.isGenerated
+                isFound = name.section == .root ? try await root(of: database) != nil : name.hasGeneratedIDs
             }
             return !isFound
         }
@@ -32,14 +32,14 @@ struct RedisDatabases: Sendable {
     func hasPages(_ database: String) async throws -> Bool {
         var isFound: Bool = false
         try await reader.scan(database + RedisRecordName.Section.pages.rawValue, limit: 100) { page in
-            isFound = page.keys.contains { RedisRecordName($0.key)?.isGenerated == true }
+            isFound = page.keys.contains { RedisRecordName($0.key)?.hasGeneratedIDs == true }
             return !isFound
         }
         return isFound
     }
 
     /// Returns the databases whose hash tags (`{NAME}`) start with the prefix.
-    func covered(by prefix: String) async throws -> [String] {
+    func databases(coveredBy prefix: String) async throws -> [String] {
         guard RedisRecordName.mayCoverDatabases(prefix) else { return [] }
         if RedisRecordName(prefix) != nil { return try await exists(prefix) ? [prefix] : [] }
         var found: [String] = []
@@ -57,7 +57,7 @@ struct RedisDatabases: Sendable {
 
     /// Visits the keys of the collections that are large enough to be stored in separate page records, until `body`
     /// returns `false`.
-    func largeCollections(_ prefix: String, after start: String? = nil, _ body: (String) async throws -> Bool)
+    func forEachLargeCollection(_ prefix: String, after start: String? = nil, _ body: (String) async throws -> Bool)
         async throws
     {
         try await reader.scan(prefix, after: start, [("preview", String(Self.previewBytes))]) { page in

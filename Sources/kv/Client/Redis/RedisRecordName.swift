@@ -2,6 +2,7 @@
 /// docs/maintainers/redis-internals.md for the format. HTTP clients may use such hash tags too, so most matching names
 /// do not prove that a database exists.
 struct RedisRecordName: Hashable, Sendable {
+    /// The kinds of internal records, by the text that follows `{NAME}` in their keys.
     enum Section: String, CaseIterable, Sendable {
         case deduplication = "!d/"
         case pages = "!p/"
@@ -15,7 +16,7 @@ struct RedisRecordName: Hashable, Sendable {
 
     /// The database's key prefix, `{NAME}`.
     let database: String
-    private let rest: ArraySlice<UInt8>
+    private let afterHashTag: ArraySlice<UInt8>
 
     init?(_ key: String) {
         guard key.utf8.first == UInt8(ascii: "{") else { return nil }
@@ -23,30 +24,31 @@ struct RedisRecordName: Hashable, Sendable {
     }
 
     init?(_ key: [UInt8]) {
-        let name: ArraySlice<UInt8> = key.dropFirst().prefix(while: Self.isInName)
+        let name: ArraySlice<UInt8> = key.dropFirst().prefix(while: Self.isDatabaseNameByte)
         guard key.first == UInt8(ascii: "{"), 1...Self.maximumNameLength ~= name.count,
             key.dropFirst(name.endIndex).first == UInt8(ascii: "}")
         else { return nil }
         database = String(decoding: key[...name.endIndex], as: UTF8.self)
-        rest = key[(name.endIndex + 1)...]
+        afterHashTag = key[(name.endIndex + 1)...]
     }
 
     /// Whether the prefix can cover a whole database.
     static func mayCoverDatabases(_ prefix: String) -> Bool {
-        if let name = RedisRecordName(prefix) { return name.rest.isEmpty }
-        return prefix.isEmpty || prefix.utf8.first == UInt8(ascii: "{") && prefix.utf8.dropFirst().allSatisfy(isInName)
+        if let name = RedisRecordName(prefix) { return name.afterHashTag.isEmpty }
+        return prefix.isEmpty
+            || prefix.utf8.first == UInt8(ascii: "{") && prefix.utf8.dropFirst().allSatisfy(isDatabaseNameByte)
     }
 
     var section: Section? {
-        guard rest.first == UInt8(ascii: "!") else { return nil }
+        guard afterHashTag.first == UInt8(ascii: "!") else { return nil }
         return Section.allCases.first {
-            $0 == .root ? rest.elementsEqual($0.rawValue.utf8) : rest.starts(with: $0.rawValue.utf8)
+            $0 == .root ? afterHashTag.elementsEqual($0.rawValue.utf8) : afterHashTag.starts(with: $0.rawValue.utf8)
         }
     }
 
     /// Whether the name has the hexadecimal IDs of an internal record, which no application would choose for its own
     /// keys.
-    var isGenerated: Bool {
+    var hasGeneratedIDs: Bool {
         let lengths: [ClosedRange<Int>] =
             switch section {
             case .deduplication: [9...16, 1...4]
@@ -57,15 +59,15 @@ struct RedisRecordName: Hashable, Sendable {
             case .root, nil: []
             }
         guard !lengths.isEmpty else { return false }
-        let numbers: [ArraySlice<UInt8>] = numbers
-        return numbers.count == lengths.count
-            && zip(numbers, lengths).allSatisfy { $1 ~= $0.count && $0.allSatisfy(Self.isHexadecimal) }
+        let idFields: [ArraySlice<UInt8>] = idFields
+        return idFields.count == lengths.count
+            && zip(idFields, lengths).allSatisfy { $1 ~= $0.count && $0.allSatisfy(Self.isHexadecimal) }
     }
 
     /// The tree ID and page number, if the name is that of a page.
     var page: (tree: UInt64, number: Int)? {
-        guard section == .pages, isGenerated else { return nil }
-        let texts: [String] = numbers.map { String(decoding: $0, as: UTF8.self) }
+        guard section == .pages, hasGeneratedIDs else { return nil }
+        let texts: [String] = idFields.map { String(decoding: $0, as: UTF8.self) }
         guard let tree = UInt64(texts[0], radix: 16), let number = Int(texts[1], radix: 16) else { return nil }
         return (tree, number)
     }
@@ -73,27 +75,32 @@ struct RedisRecordName: Hashable, Sendable {
     /// The prefix `{NAME}SPACE/`, if the name has the form of a Redis key. A *space* holds the keys of one numbered
     /// database, as chosen with SELECT.
     var space: String? {
-        let digits: ArraySlice<UInt8> = rest.prefix(while: Self.isHexadecimal)
-        guard rest.dropFirst(digits.count).first == UInt8(ascii: "/") else { return nil }
+        let digits: ArraySlice<UInt8> = afterHashTag.prefix(while: Self.isHexadecimal)
+        guard afterHashTag.dropFirst(digits.count).first == UInt8(ascii: "/") else { return nil }
         let text: String = String(decoding: digits, as: UTF8.self)
         return digits.count == 16 || UInt8(text).map({ $0 < 16 }) == true ? "\(database)\(text)/" : nil
     }
 
     /// Whether the name, used as a prefix, can match internal records but no Redis keys.
     var selectsInternalRecords: Bool {
-        !rest.isEmpty && (section != nil || Section.allCases.contains { $0.rawValue.utf8.starts(with: rest) })
+        !afterHashTag.isEmpty
+            && (section != nil || Section.allCases.contains { $0.rawValue.utf8.starts(with: afterHashTag) })
     }
 
     /// Whether the name, used as a prefix, can match Redis keys but no internal records.
-    var selectsValues: Bool { space != nil || 1...16 ~= rest.count && rest.allSatisfy(Self.isHexadecimal) }
+    var selectsRedisKeys: Bool {
+        space != nil || 1...16 ~= afterHashTag.count && afterHashTag.allSatisfy(Self.isHexadecimal)
+    }
 
-    private var numbers: [ArraySlice<UInt8>] {
-        rest.dropFirst(3).split(omittingEmptySubsequences: false) { $0 == UInt8(ascii: "/") || $0 == UInt8(ascii: "-") }
+    private var idFields: [ArraySlice<UInt8>] {
+        afterHashTag.dropFirst(3).split(omittingEmptySubsequences: false) {
+            $0 == UInt8(ascii: "/") || $0 == UInt8(ascii: "-")
+        }
     }
 
     private static func isHexadecimal(_ byte: UInt8) -> Bool { byte &- 0x30 < 10 || byte &- 0x61 < 6 }
 
-    private static func isInName(_ byte: UInt8) -> Bool {
+    private static func isDatabaseNameByte(_ byte: UInt8) -> Bool {
         byte &- 0x30 < 10 || byte &- 0x61 < 26 || byte == UInt8(ascii: "_") || byte == UInt8(ascii: "-")
     }
 }

@@ -16,7 +16,7 @@ enum RedisRecordValue {
     #if Redis
     /// Returns the ID of the B-tree whose pages hold a collection's elements; `nil` if the collection has no pages.
     /// `value` is the collection's head record, which is stored under its key.
-    static func tree(ofHead value: [UInt8]) -> UInt64? { StoredLinks.tree(ofHead: value) }
+    static func tree(ofHead value: [UInt8]) -> UInt64? { StoredLinks.treeID(ofHead: value) }
 
     static func reclaimTask(tree: UInt64, head: String) -> (key: Key, value: [UInt8])? {
         guard let layout = RedisRecordName(head).flatMap(layout) else { return nil }
@@ -25,20 +25,21 @@ enum RedisRecordValue {
 
     /// Whether a database's root record is corrupt, or marks a restore that is in progress.
     static func isUnusableRoot(_ root: [UInt8], of name: RedisRecordName) -> Bool {
-        layout(name).flatMap { StoredLinks.spaces(root: root, in: $0) } == nil
+        layout(name).flatMap { StoredLinks.databasePrefixes(root: root, in: $0) } == nil
     }
 
     /// Whether Redis clients can see the key, given its database's root record.
     static func isVisible(_ name: RedisRecordName, root: [UInt8]?) -> Bool {
-        layout(name).flatMap { StoredLinks.spaces(root: root, in: $0) }?.contains(Array((name.space ?? "").utf8))
+        layout(name).flatMap { StoredLinks.databasePrefixes(root: root, in: $0) }?.contains(
+            Array((name.space ?? "").utf8))
             == true
     }
 
     /// Returns the contribution (`share`) of a head record or page to its tree's *balance*. The balance is a checksum:
     /// the contributions add up to 0 if the tree is complete.
     static func balance(_ name: RedisRecordName, _ value: [UInt8]) -> (tree: UInt64, share: UInt64)? {
-        if let page = name.page { return (page.tree, StoredLinks.balance(ofPage: page.number, value) ?? 1) }
-        return tree(ofHead: value).map { ($0, StoredLinks.balance(ofHead: value) ?? 1) }
+        if let page = name.page { return (page.tree, StoredLinks.linkChecksum(ofPage: page.number, value) ?? 1) }
+        return tree(ofHead: value).map { ($0, StoredLinks.linkChecksum(ofHead: value) ?? 1) }
     }
 
     private static func layout(_ name: RedisRecordName) -> KeyLayout? {

@@ -8,7 +8,7 @@ import KVProtocols
 struct RedisWriteGuard: Sendable {
     let reader: KeyReader
 
-    static func internalRecords(_ subject: String, of database: String) -> CommandFailure {
+    static func internalRecordsError(_ subject: String, of database: String) -> CommandFailure {
         CommandFailure(
             .error,
             "cannot change \(ImportReport.quoted(Array(subject.utf8))): it names internal records of the Redis "
@@ -18,8 +18,8 @@ struct RedisWriteGuard: Sendable {
 
     func rejectInternalRecord(_ key: String) async throws {
         guard let name = RedisRecordName(key), name.section != nil else { return }
-        guard !name.isGenerated, try await !RedisDatabases(reader: reader).exists(name.database) else {
-            throw Self.internalRecords(key, of: name.database)
+        guard !name.hasGeneratedIDs, try await !RedisDatabases(reader: reader).exists(name.database) else {
+            throw Self.internalRecordsError(key, of: name.database)
         }
     }
 
@@ -31,12 +31,12 @@ struct RedisWriteGuard: Sendable {
     func checkWrite(_ key: String, value: [UInt8] = [], replaces: Bool = true) async throws {
         try await rejectInternalRecord(key)
         guard RedisRecordName(key)?.space != nil else { return }
-        let isCopy: Bool = RedisRecordValue.tree(ofHead: value) != nil
-        guard isCopy || replaces else { return }
-        guard !isCopy, try await head(key) == nil else {
+        let copiesLargeCollection: Bool = RedisRecordValue.tree(ofHead: value) != nil
+        guard copiesLargeCollection || replaces else { return }
+        guard !copiesLargeCollection, try await fetchLargeCollectionHead(key) == nil else {
             throw CommandFailure(
                 .error,
-                "cannot write \(ImportReport.quoted(Array(key.utf8))): \(isCopy ? "the value" : "it") is a large Redis "
+                "cannot write \(ImportReport.quoted(Array(key.utf8))): \(copiesLargeCollection ? "the value" : "it") is a large Redis "
                     + "collection, whose elements are in other records. Use a Redis client. To write only this "
                     + "record anyway, add --internal")
         }
@@ -47,8 +47,10 @@ struct RedisWriteGuard: Sendable {
     ///   deleted.
     func deleteLargeCollection(_ key: String, ifVersion version: String? = nil) async throws -> Bool {
         guard RedisRecordName(key)?.space != nil else { return false }
-        let deadline: ContinuousClock.Instant = .now + .milliseconds(reader.target.timeout)
-        while let head = try await head(key), let task = RedisRecordValue.reclaimTask(tree: head.tree, head: key) {
+        let deadline: ContinuousClock.Instant = .now + .milliseconds(reader.target.timeoutMilliseconds)
+        while let head = try await fetchLargeCollectionHead(key),
+            let task = RedisRecordValue.reclaimTask(tree: head.tree, head: key)
+        {
             if let version, version != head.version { return false }
             if try await commit(deleting: key, version: head.version, task) { return true }
             guard ContinuousClock.now < deadline else {
@@ -61,7 +63,7 @@ struct RedisWriteGuard: Sendable {
         return false
     }
 
-    private func head(_ key: String) async throws -> (tree: UInt64, version: String)? {
+    private func fetchLargeCollectionHead(_ key: String) async throws -> (tree: UInt64, version: String)? {
         do {
             guard let entry = try await reader.get(key) else { return nil }
             return entry.bytes.flatMap(RedisRecordValue.tree).map { ($0, entry.version) }
@@ -84,7 +86,7 @@ struct RedisWriteGuard: Sendable {
                     encoding: "base64"),
             ])
         let path: String = reader.target.query(
-            "/txn", [("timeout", String(reader.target.timeout)), ("node", reader.node)])
+            "/txn", [("timeout", String(reader.target.timeoutMilliseconds)), ("node", reader.node)])
         do {
             let response: ServerResponse = try await reader.client.request(
                 .post, path, headers: [("content-type", "application/json")],

@@ -27,7 +27,7 @@ struct RedisConnection: Sendable {
     }
 
     private static let retryTimeout = Duration.seconds(30)
-    private static let notApplied: [String?] = ["LOADING", "ABORTED"]
+    private static let notAppliedErrorCodes: [String?] = ["LOADING", "ABORTED"]
 
     let url: RedisURL
     private let channel: any Channel
@@ -40,14 +40,14 @@ struct RedisConnection: Sendable {
         do {
             let context = url.usesTLS ? try NIOSSLContext(configuration: tls) : nil
             // Pass no server name for an IP address. The certificate is then checked against the socket's address.
-            let name = (try? SocketAddress(ipAddress: url.address.host, port: 0)) == nil ? url.address.host : nil
+            let serverName = (try? SocketAddress(ipAddress: url.address.host, port: 0)) == nil ? url.address.host : nil
             // Keep a reference to the handler now, because a failed handshake removes it from the channel.
             connection = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
                 .connect(host: url.address.host, port: url.address.port) { channel in
                     channel.eventLoop.makeCompletedFuture {
                         let (handlers, pipeline) = (channel.pipeline.syncOperations, RedisPipeline())
                         if let context {
-                            try handlers.addHandler(NIOSSLClientHandler(context: context, serverHostname: name))
+                            try handlers.addHandler(NIOSSLClientHandler(context: context, serverHostname: serverName))
                         }
                         try handlers.addHandler(pipeline)
                         return RedisConnection(
@@ -74,14 +74,15 @@ struct RedisConnection: Sendable {
         // it.
         for reply in replies { try reply.requireSuccess() }
         let results = try replies[replies.count - 1].items()
-        guard results.count == commands.count else { throw Reply.unexpected }
+        guard results.count == commands.count else { throw Reply.unexpectedReplyError }
         return results
     }
 
     /// Sends the commands and returns a reply for each. If any reply is a `LOADING` or `ABORTED` error, which means
     /// that the command was not applied, all the commands are sent again. They must therefore be one write, one
     /// transaction or only reads.
-    /// - Parameter budget: the size limit of a reply, in bytes. A larger reply becomes `RedisReplyParser.oversized`.
+    /// - Parameter budget: the size limit of a reply, in bytes. A larger reply becomes
+    ///   `RedisReplyParser.oversizedReply`.
     func call(_ commands: [RedisCommand], budget: Int = 1 << 20) async throws -> [Reply] {
         let deadline = ContinuousClock.now + Self.retryTimeout
         while true {
@@ -90,12 +91,12 @@ struct RedisConnection: Sendable {
             for case .error(let text) in replies {
                 let code = Reply.error(text).errorCode
                 if code == "OOM" || code == "NOAUTH"
-                    || Self.notApplied.contains(code) && ContinuousClock.now >= deadline
+                    || Self.notAppliedErrorCodes.contains(code) && ContinuousClock.now >= deadline
                 {
                     throw CommandFailure(.error, "\(url) replied: \(text.text)")
                 }
             }
-            guard replies.contains(where: { Self.notApplied.contains($0.errorCode) }) else { return replies }
+            guard replies.contains(where: { Self.notAppliedErrorCodes.contains($0.errorCode) }) else { return replies }
             try await Task.sleep(for: .milliseconds(200))
         }
     }
@@ -105,7 +106,7 @@ struct RedisConnection: Sendable {
         var bytes = Bytes()
         for command in commands { Reply.array(command.map(Reply.bulk)).write(to: &bytes, as: .resp2) }
         let request = RedisPipeline.Request(
-            commands: ByteBuffer(bytes: bytes), count: commands.count, budget: budget,
+            commands: ByteBuffer(bytes: bytes), commandCount: commands.count, budget: budget,
             promise: channel.eventLoop.makePromise())
         channel.eventLoop.execute { [pipeline] in pipeline.value.send(request) }
         do { return try await request.promise.futureResult.get() } catch {
@@ -134,7 +135,7 @@ struct RedisConnection: Sendable {
 }
 
 extension Reply {
-    static let unexpected = RedisConnection.Rejection(message: "the server sent an unexpected reply")
+    static let unexpectedReplyError = RedisConnection.Rejection(message: "the server sent an unexpected reply")
 
     var errorCode: String? {
         guard case .error(let text) = self else { return nil }
@@ -147,7 +148,7 @@ extension Reply {
 
     func integer() throws -> Int64 {
         try requireSuccess()
-        guard case .integer(let number) = self else { throw Self.unexpected }
+        guard case .integer(let number) = self else { throw Self.unexpectedReplyError }
         return number
     }
 
@@ -155,19 +156,19 @@ extension Reply {
         try requireSuccess()
         switch self {
         case .bulk(let bytes), .status(let bytes): return bytes
-        default: throw Self.unexpected
+        default: throw Self.unexpectedReplyError
         }
     }
 
     func items() throws -> [Reply] {
         try requireSuccess()
-        guard case .array(let items) = self else { throw Self.unexpected }
+        guard case .array(let items) = self else { throw Self.unexpectedReplyError }
         return items
     }
 
     func pair() throws -> (Reply, Reply) {
         let items = try items()
-        guard items.count == 2 else { throw Self.unexpected }
+        guard items.count == 2 else { throw Self.unexpectedReplyError }
         return (items[0], items[1])
     }
 }

@@ -23,21 +23,21 @@ struct RedisElements: Sendable {
     /// chunk of its own.
     var chunks: [RedisElements] {
         var chunks: [RedisElements] = []
-        var rest = elements[...]
-        while !rest.isEmpty {
+        var remaining = elements[...]
+        while !remaining.isEmpty {
             var bytes = 0
-            let fitting = rest.prefix(Self.maximumCount).prefix { element in
+            let fitting = remaining.prefix(Self.maximumCount).prefix { element in
                 bytes += Self.size(of: element)
                 return bytes <= Self.maximumBytes
             }
-            let chunk = rest.prefix(max(1, fitting.count))
+            let chunk = remaining.prefix(max(1, fitting.count))
             chunks.append(RedisElements(type: type, elements: Array(chunk), offset: offset + chunk.startIndex))
-            rest = rest.dropFirst(chunk.count)
+            remaining = remaining.dropFirst(chunk.count)
         }
         return chunks
     }
 
-    func additions(to key: Bytes) -> [RedisCommand] {
+    func insertCommands(to key: Bytes) -> [RedisCommand] {
         switch type {
         case .string: [RedisCommand("SET", key) + elements.joined()]
         case .list: [RedisCommand("RPUSH", key) + elements.joined()]
@@ -49,7 +49,7 @@ struct RedisElements: Sendable {
     }
 
     /// The command that reads the corresponding elements on another server.
-    func lookup(in key: Bytes) -> RedisCommand {
+    func lookupCommand(in key: Bytes) -> RedisCommand {
         let names = elements.compactMap(\.first)
         return switch type {
         case .string: RedisCommand("GET", key)
@@ -62,9 +62,9 @@ struct RedisElements: Sendable {
         }
     }
 
-    /// Whether `reply`, the reply to `lookup`, contains the same elements as this chunk.
-    func match(_ reply: Reply) throws -> Bool {
-        guard reply != RedisReplyParser.oversized else { return false }
+    /// Whether `reply`, the reply to `lookupCommand`, contains the same elements as this chunk.
+    func matches(_ reply: Reply) throws -> Bool {
+        guard reply != RedisReplyParser.oversizedReply else { return false }
         try reply.requireSuccess()
         let values = elements.compactMap(\.last)
         switch type {
@@ -85,7 +85,8 @@ struct RedisElements: Sendable {
 }
 
 extension ValueType {
-    func length(of key: Bytes) -> RedisCommand {
+    /// Returns the command that counts the elements of `key`. A string counts as one element.
+    func lengthCommand(of key: Bytes) -> RedisCommand {
         switch self {
         case .string: RedisCommand("EXISTS", key)
         case .list: RedisCommand("LLEN", key)

@@ -49,25 +49,26 @@ struct RedisImportOptions: ParsableArguments {
         guard targetURL.database == nil || sourceURL.database != nil else {
             throw ValidationError("--to has a database number, so the source needs one too")
         }
-        let source = try await RedisConnection.open(sourceURL, tls: Self.trusting(sourceCA))
+        let source = try await RedisConnection.open(sourceURL, tls: Self.tlsConfiguration(sourceCA))
         defer { source.close() }
-        let target = try await RedisConnection.open(targetURL, tls: Self.trusting(TargetOptions.variable("KV_CA")))
+        let target = try await RedisConnection.open(
+            targetURL, tls: Self.tlsConfiguration(TargetOptions.environmentVariable("KV_CA")))
         defer { target.close() }
         let report = ImportReport(isDryRun: isDryRun)
         defer { report.printTotals() }
         do {
             try await RedisImporter.run(from: source, to: target, overwrites: overwrites, isDryRun: isDryRun, report)
         } catch let failure as CommandFailure {
-            throw Self.stopped(failure.message)
+            throw Self.importStoppedError(failure.message)
         } catch let rejection as RedisConnection.Rejection {
-            throw Self.stopped(rejection.message)
+            throw Self.importStoppedError(rejection.message)
         } catch is RedisConnection.OutcomeUnknown {
-            throw Self.stopped("the cluster did not confirm a write, which may still take effect")
+            throw Self.importStoppedError("the cluster did not confirm a write, which may still take effect")
         }
         try report.requireComplete(ifEmpty: "the source has no keys")
     }
 
-    private static func stopped(_ cause: String) -> CommandFailure {
+    private static func importStoppedError(_ cause: String) -> CommandFailure {
         CommandFailure(.error, "the import stopped: \(cause). To resume, fix the cause and run the same command again")
     }
 
@@ -87,15 +88,15 @@ struct RedisImportOptions: ParsableArguments {
     }
 
     private func targetURL() throws -> RedisURL {
-        var url = try to.map { try RedisURL($0, role: "--to") } ?? configuredListener()
-        url.password = url.password ?? TargetOptions.variable("KV_TOKEN")?.trimming(where: \.isNewline)
+        var url = try to.map { try RedisURL($0, role: "--to") } ?? configuredListenerURL()
+        url.password = url.password ?? TargetOptions.environmentVariable("KV_TOKEN")?.trimming(where: \.isNewline)
         guard url.password == nil || url.usesTLS || url.address.isLoopback else {
             throw CommandFailure(.error, "the token would be sent to \(url) without TLS; use rediss://")
         }
         return url
     }
 
-    private func configuredListener() throws -> RedisURL {
+    private func configuredListenerURL() throws -> RedisURL {
         var options = try ConfigurationOptions.parse([])
         options.config = config
         let overrides = options.overrides()
@@ -111,8 +112,8 @@ struct RedisImportOptions: ParsableArguments {
         return RedisURL(address: listener.advertise, usesTLS: cluster.securityDirectory != nil)
     }
 
-    private static func trusting(_ authority: String?) throws -> TLSConfiguration {
-        try authority.map { try ClusterCertificates.client(authority: $0) } ?? .makeClientConfiguration()
+    private static func tlsConfiguration(_ caFile: String?) throws -> TLSConfiguration {
+        try caFile.map { try ClusterCertificates.client(authority: $0) } ?? .makeClientConfiguration()
     }
     #else
     func run(from text: String, overwrites: Bool, isDryRun: Bool) async throws {

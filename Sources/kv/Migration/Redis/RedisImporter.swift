@@ -6,16 +6,16 @@ import KVSystem
 struct RedisImporter {
     /// The result of trying to copy a key with `RedisValueReader.Budget.small`. This is not a tuple, because Swift 6.3
     /// optimizes away the first element of `do { return (a, try await b) } catch { ... }`.
-    private struct SmallCopy: Sendable {
+    private struct SmallCopyResult: Sendable {
         let key: Bytes
         /// The result; `nil` if the value needs the large budget.
         let result: RedisKeyCopier.Result?
     }
 
-    private typealias Copies = ThrowingTaskGroup<SmallCopy, any Error>
+    private typealias Copies = ThrowingTaskGroup<SmallCopyResult, any Error>
 
-    private static let concurrentKeys = 256
-    private static let scanLength = Bytes("256")
+    private static let maximumConcurrentCopies = 256
+    private static let keysPerScan = Bytes("256")
 
     private let copier: RedisKeyCopier
     private let report: ImportReport
@@ -41,7 +41,7 @@ struct RedisImporter {
     private static func clockOffset(of target: RedisConnection) async throws -> Int64 {
         let (seconds, microseconds) = try await target.call(RedisCommand("TIME")).pair()
         guard let seconds = UInt32(try seconds.bytes().text), let microseconds = UInt32(try microseconds.bytes().text)
-        else { throw Reply.unexpected }
+        else { throw Reply.unexpectedReplyError }
         return Int64(seconds) * 1_000 + Int64(microseconds) / 1_000 - Int64(clamping: Clocks.wallMilliseconds())
     }
 
@@ -65,7 +65,7 @@ struct RedisImporter {
     /// the Redis listeners of a kv cluster, may omit databases from INFO.
     private func databasesWithKeys(except listed: [Int]) async throws -> [Int] {
         var found: [Int] = []
-        for database in 0..<CommandLimits.databases where !listed.contains(database) {
+        for database in 0..<CommandLimits.databaseCount where !listed.contains(database) {
             let selected: Reply = try await source.call(RedisCommand("SELECT", Bytes(decimal: database)))
             // A server can have fewer databases, but always has database 0.
             if database > 0, selected.errorCode != nil { break }
@@ -79,35 +79,39 @@ struct RedisImporter {
 
     private func copy(database: Int) async throws {
         let destination = target.url.database ?? database
-        guard destination < CommandLimits.databases else {
+        guard destination < CommandLimits.databaseCount else {
             return report.fail(
-                "database \(database): the target has databases 0 to \(CommandLimits.databases - 1); import it "
+                "database \(database): the target has databases 0 to \(CommandLimits.databaseCount - 1); import it "
                     + "separately, with a database number in both URLs")
         }
         try await source.call(RedisCommand("SELECT", Bytes(decimal: database))).requireSuccess()
         try await target.call(RedisCommand("SELECT", Bytes(decimal: destination))).requireSuccess()
         if !copier.isDryRun { try await requireDistinctDatabases() }
-        try await withThrowingTaskGroup(of: SmallCopy.self) { copies in
-            var (cursor, running) = (Bytes("0"), 0)
+        try await withThrowingTaskGroup(of: SmallCopyResult.self) { copies in
+            var (cursor, runningCount) = (Bytes("0"), 0)
             repeat {
-                let scan = RedisCommand("SCAN", cursor, Bytes("COUNT"), Self.scanLength)
+                let scan = RedisCommand("SCAN", cursor, Bytes("COUNT"), Self.keysPerScan)
                 let (next, keys) = try await source.call(scan, budget: RedisValueReader.Budget.large.rawValue).pair()
                 cursor = try next.bytes()
                 for key in try keys.items().map({ try $0.bytes() }) {
-                    if running < Self.concurrentKeys { running += 1 } else { try await finishOne(&copies, database) }
+                    if runningCount < Self.maximumConcurrentCopies {
+                        runningCount += 1
+                    } else {
+                        try await finishNextCopy(&copies, database)
+                    }
                     copies.addTask { [copier] in try await Self.copyIfSmall(key, with: copier) }
                 }
             } while cursor != Bytes("0")
-            while !copies.isEmpty { try await finishOne(&copies, database) }
+            while !copies.isEmpty { try await finishNextCopy(&copies, database) }
         }
     }
 
-    private static func copyIfSmall(_ key: Bytes, with copier: RedisKeyCopier) async throws -> SmallCopy {
+    private static func copyIfSmall(_ key: Bytes, with copier: RedisKeyCopier) async throws -> SmallCopyResult {
         do {
             let result = try await copier.copy(key, budget: .small)
-            return SmallCopy(key: key, result: result)
+            return SmallCopyResult(key: key, result: result)
         } catch is RedisValueReader.OverBudget {
-            return SmallCopy(key: key, result: nil)
+            return SmallCopyResult(key: key, result: nil)
         }
     }
 
@@ -126,7 +130,9 @@ struct RedisImporter {
         }
     }
 
-    private func finishOne(_ copies: inout Copies, _ database: Int) async throws {
+    /// Waits for one of the concurrent copies and reports its result. If the value was too large for the small budget,
+    /// copies it with the large budget first.
+    private func finishNextCopy(_ copies: inout Copies, _ database: Int) async throws {
         guard let small = try await copies.next() else { return }
         let key = small.key
         let result = if let result = small.result { result } else { try await copier.copy(key, budget: .large) }
@@ -134,10 +140,10 @@ struct RedisImporter {
         if let warning = result.warning { report.warn(name, warning) }
         var outcome = ImportOutcome()
         switch result.status {
-        case .written: outcome.written = 1
-        case .present: outcome.present = 1
-        case .expired: outcome.expired = 1
-        case .different: outcome.different = [name]
+        case .written: outcome.writtenCount = 1
+        case .present: outcome.alreadyPresentCount = 1
+        case .expired: outcome.expiredCount = 1
+        case .different: outcome.conflictingKeys = [name]
         case .failed(let reason): outcome.failures = ["\(name): \(reason)"]
         case .omitted: break
         }

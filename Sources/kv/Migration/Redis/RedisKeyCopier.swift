@@ -18,7 +18,7 @@ struct RedisKeyCopier: Sendable {
     }
 
     /// A key on the source server, with its metadata and a reader for its value.
-    private struct Original {
+    private struct SourceKey {
         let key: Bytes
         let type: ValueType
         /// The expiry time, in milliseconds since 1970 on the target's clock.
@@ -31,15 +31,15 @@ struct RedisKeyCopier: Sendable {
     }
 
     /// Thrown when another client has changed the key on the source or the target.
-    private struct Changed: Error {
+    private struct ConcurrentChange: Error {
         /// Whether the value is a list that is short enough for the next attempt to read with one command, without
         /// stalling the source.
         var isShortList: Bool = false
     }
 
-    private static let attempts = 5
-    private static let shortListElements: Int = 200_000
-    private static let shortListBytes: Int = 16 << 20
+    private static let maximumAttempts = 5
+    private static let maximumShortListCount: Int = 200_000
+    private static let maximumShortListBytes: Int = 16 << 20
     /// The TTL of temporary keys, so that an interrupted import does not leave them behind.
     static let temporaryKeyTTLSeconds = Bytes("3600")
     /// The largest difference at which two expiry times count as equal. Latency shifts the times slightly.
@@ -54,7 +54,7 @@ struct RedisKeyCopier: Sendable {
     /// How far the target's clock is ahead of this machine's, in milliseconds.
     let clockOffset: Int64
 
-    private var now: Int64 { Int64(clamping: Clocks.wallMilliseconds()) + clockOffset }
+    private var targetNow: Int64 { Int64(clamping: Clocks.wallMilliseconds()) + clockOffset }
 
     static func temporaryKey() -> Bytes { Bytes("kv-import:\(String(UInt128.random(in: 0 ... .max), radix: 36))") }
 
@@ -66,12 +66,12 @@ struct RedisKeyCopier: Sendable {
             return Result(status: .failed("the key exceeds the limit of \(CommandLimits.keyBytes) bytes"))
         }
         var readsWholeList: Bool = false
-        for attempt in 1...Self.attempts {
+        for attempt in 1...Self.maximumAttempts {
             do {
                 return try await copyOnce(key, budget: budget, readsWholeList: readsWholeList)
-            } catch let changed as Changed {
+            } catch let changed as ConcurrentChange {
                 readsWholeList = changed.isShortList
-            } catch is RedisConnection.OutcomeUnknown where attempt < Self.attempts {
+            } catch is RedisConnection.OutcomeUnknown where attempt < Self.maximumAttempts {
                 continue
             } catch let rejection as RedisConnection.Rejection {
                 guard rejection.message.hasPrefix("WRONGTYPE") else {
@@ -89,21 +89,21 @@ struct RedisKeyCopier: Sendable {
         guard let type = ValueType.allCases.first(where: { $0.name == name.text }) else {
             return Result(status: .failed("the type \(name.excerpt) is not supported"))
         }
-        let (sum, overflows) = now.addingReportingOverflow(ttl)
+        let (sum, overflows) = targetNow.addingReportingOverflow(ttl)
         var reader = RedisValueReader(source, key: key, type: type, budget: budget, valueLimit: valueLimit)
         let length: Int64 =
             if readsWholeList, type == .list, try await reader.readWholeList() {
-                Int64(reader.offset)
+                Int64(reader.elementsRead)
             } else {
-                type == .string ? 1 : try await source.call(type.length(of: key)).integer()
+                type == .string ? 1 : try await source.call(type.lengthCommand(of: key)).integer()
             }
-        var original = Original(
+        var sourceKey = SourceKey(
             key: key, type: type, expiresAt: ttl < 0 ? nil : overflows ? .max : sum, length: length, reader: reader)
         var warning: String?
         if type == .stream {
             let groups: RedisGroupCopier = RedisGroupCopier(source: source, target: target, key: key)
             if let unsupportedReason = try await groups.unsupportedReason() {
-                guard original.length > 0 else {
+                guard sourceKey.length > 0 else {
                     return Result(
                         status: .omitted, warning: "an empty stream is not imported: \(unsupportedReason.cause)")
                 }
@@ -111,104 +111,112 @@ struct RedisKeyCopier: Sendable {
                     warning = "consumer groups are not imported: \(unsupportedReason.cause)"
                 }
             } else {
-                original.groups = groups
+                sourceKey.groups = groups
             }
         }
-        return Result(status: try await copy(original, budget: budget), warning: warning)
+        return Result(status: try await copy(sourceKey, budget: budget), warning: warning)
     }
 
-    private func copy(_ original: Original, budget: RedisValueReader.Budget) async throws -> Result.Status {
+    private func copy(_ sourceKey: SourceKey, budget: RedisValueReader.Budget) async throws -> Result.Status {
         let replies = try await target.call([
-            RedisCommand("TYPE", original.key), RedisCommand("PEXPIRETIME", original.key),
+            RedisCommand("TYPE", sourceKey.key), RedisCommand("PEXPIRETIME", sourceKey.key),
         ])
         let (type, expiresAt) = (try replies[0].bytes().text, try replies[1].integer())
         if type != "none" {
-            let shift = Int128(max(0, expiresAt)) - Int128(original.expiresAt ?? 0)
-            if type == original.type.name, !overwrites || shift.magnitude <= Self.expiryToleranceMilliseconds,
-                try await isPresent(original, budget: budget)
+            let expiryDifference = Int128(max(0, expiresAt)) - Int128(sourceKey.expiresAt ?? 0)
+            if type == sourceKey.type.name,
+                !overwrites || expiryDifference.magnitude <= Self.expiryToleranceMilliseconds,
+                try await matchesTarget(sourceKey, budget: budget)
             {
                 return .present
             }
             guard overwrites else { return .different }
         }
         guard isDryRun else {
-            return original.type == .string ? try await writeString(original) : try await writeCollection(original)
+            return sourceKey.type == .string ? try await writeString(sourceKey) : try await writeCollection(sourceKey)
         }
-        var reader = original.reader
+        var reader = sourceKey.reader
         // A dry run still reads the value, because reading checks the size limits.
         while try await reader.next() != nil {}
         return .written
     }
 
-    private func isPresent(_ original: Original, budget: RedisValueReader.Budget) async throws -> Bool {
-        guard try await target.call(original.type.length(of: original.key)).integer() == original.length else {
+    private func matchesTarget(_ sourceKey: SourceKey, budget: RedisValueReader.Budget) async throws -> Bool {
+        guard try await target.call(sourceKey.type.lengthCommand(of: sourceKey.key)).integer() == sourceKey.length
+        else {
             return false
         }
-        var reader = original.reader
+        var reader = sourceKey.reader
         while let chunk = try await reader.next() {
-            guard try chunk.match(await target.call(chunk.lookup(in: original.key), budget: 2 * budget.rawValue)) else {
+            guard
+                try chunk.matches(
+                    await target.call(chunk.lookupCommand(in: sourceKey.key), budget: 2 * budget.rawValue))
+            else {
                 return false
             }
         }
-        return try await original.groups?.isPresent() ?? true
+        return try await sourceKey.groups?.matchesTarget() ?? true
     }
 
-    private func hasExpired(_ original: Original) -> Bool { original.expiresAt.map { $0 <= now } ?? false }
+    private func hasExpired(_ sourceKey: SourceKey) -> Bool { sourceKey.expiresAt.map { $0 <= targetNow } ?? false }
 
-    private func writeString(_ original: Original) async throws -> Result.Status {
-        var reader = original.reader
-        guard var command = try await reader.next()?.additions(to: original.key).first else { throw Changed() }
-        if hasExpired(original) { return .expired }
+    private func writeString(_ sourceKey: SourceKey) async throws -> Result.Status {
+        var reader = sourceKey.reader
+        guard var command = try await reader.next()?.insertCommands(to: sourceKey.key).first else {
+            throw ConcurrentChange()
+        }
+        if hasExpired(sourceKey) { return .expired }
         if !overwrites { command.append(Bytes("NX")) }
-        if let time = original.expiresAt { command += [Bytes("PXAT"), Bytes(decimal: time)] }
+        if let time = sourceKey.expiresAt { command += [Bytes("PXAT"), Bytes(decimal: time)] }
         let reply = try await target.call(command)
         try reply.requireSuccess()
-        guard reply == .ok else { throw Changed() }
+        guard reply == .ok else { throw ConcurrentChange() }
         return .written
     }
 
-    private func writeCollection(_ original: Original) async throws -> Result.Status {
+    private func writeCollection(_ sourceKey: SourceKey) async throws -> Result.Status {
         let temporary = Self.temporaryKey()
         do {
-            try await fill(temporary, from: original)
-            try await original.groups?.copy(to: temporary, length: original.length)
-            return try await publish(temporary, as: original)
+            try await fill(temporary, from: sourceKey)
+            try await sourceKey.groups?.copy(to: temporary, length: sourceKey.length)
+            return try await renameIntoPlace(temporary, as: sourceKey)
         } catch  where !(error is CommandFailure) {
             try await target.call(RedisCommand("DEL", temporary)).requireSuccess()
             throw error
         }
     }
 
-    private func fill(_ temporary: Bytes, from original: Original) async throws {
-        var reader = original.reader
+    private func fill(_ temporary: Bytes, from sourceKey: SourceKey) async throws {
+        var reader = sourceKey.reader
         var length: Int64 = 0
         while let chunk = try await reader.next() {
             let replies = try await target.transaction(
-                chunk.additions(to: temporary) + [
-                    RedisCommand("EXPIRE", temporary, Self.temporaryKeyTTLSeconds), original.type.length(of: temporary),
+                chunk.insertCommands(to: temporary) + [
+                    RedisCommand("EXPIRE", temporary, Self.temporaryKeyTTLSeconds),
+                    sourceKey.type.lengthCommand(of: temporary),
                 ])
             for reply in replies { try reply.requireSuccess() }
             length = try replies[replies.count - 1].integer()
         }
         // The lengths differ if the source changed, or if the temporary key expired or was deleted.
-        guard length == original.length, try await reader.stillMatchesSource() else {
-            throw Changed(
-                isShortList: original.type == .list && reader.offset <= Self.shortListElements
-                    && reader.size <= Self.shortListBytes)
+        guard length == sourceKey.length, try await reader.stillMatchesSource() else {
+            throw ConcurrentChange(
+                isShortList: sourceKey.type == .list && reader.elementsRead <= Self.maximumShortListCount
+                    && reader.bytesRead <= Self.maximumShortListBytes)
         }
     }
 
-    private func publish(_ temporary: Bytes, as original: Original) async throws -> Result.Status {
-        guard original.length > 0 || original.groups != nil else { throw Changed() }
+    private func renameIntoPlace(_ temporary: Bytes, as sourceKey: SourceKey) async throws -> Result.Status {
+        guard sourceKey.length > 0 || sourceKey.groups != nil else { throw ConcurrentChange() }
         let replies = try await target.transaction([
-            original.expiresAt.map { RedisCommand("PEXPIREAT", temporary, Bytes(decimal: $0)) }
+            sourceKey.expiresAt.map { RedisCommand("PEXPIREAT", temporary, Bytes(decimal: $0)) }
                 ?? RedisCommand("PERSIST", temporary),
-            RedisCommand(overwrites ? "RENAME" : "RENAMENX", temporary, original.key), RedisCommand("DEL", temporary),
+            RedisCommand(overwrites ? "RENAME" : "RENAMENX", temporary, sourceKey.key), RedisCommand("DEL", temporary),
         ])
         // `PEXPIREAT` deletes a key whose expiry time has passed, in which case the rename does not find it.
         if replies[0] == .integer(1), replies[1] == CommandError.noSuchKey.reply { return .expired }
         for reply in replies { try reply.requireSuccess() }
-        guard replies[1] != .integer(0) else { throw Changed() }
+        guard replies[1] != .integer(0) else { throw ConcurrentChange() }
         return .written
     }
 }

@@ -9,7 +9,7 @@ final class RedisPipeline: ChannelInboundHandler {
 
     struct Request: Sendable {
         let commands: ByteBuffer
-        let count: Int
+        let commandCount: Int
         /// The memory limit for each reply, in bytes.
         let budget: Int
         let promise: EventLoopPromise<[Reply]>
@@ -24,7 +24,7 @@ final class RedisPipeline: ChannelInboundHandler {
     private static let readTimeoutSeconds: Int64 = 70
 
     private var context: ChannelHandlerContext?
-    private var waiting = CircularBuffer<Request>()
+    private var pendingRequests = CircularBuffer<Request>()
     private var replies: [Reply] = []
     private var input = ByteBuffer()
     private var parser = RedisReplyParser()
@@ -39,8 +39,8 @@ final class RedisPipeline: ChannelInboundHandler {
         guard failure == nil, let context else {
             return request.promise.fail(failure ?? ConnectionError(description: "the connection is closed"))
         }
-        waiting.append(request)
-        if waiting.count == 1 { restartTimer() }
+        pendingRequests.append(request)
+        if pendingRequests.count == 1 { restartTimer() }
         context.write(Self.wrapOutboundOut(request.commands), promise: nil)
         guard !isFlushScheduled else { return }
         // Defer the flush, so that the requests that are already queued on the event loop share one system call.
@@ -54,16 +54,17 @@ final class RedisPipeline: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         input.writeImmutableBuffer(Self.unwrapInboundIn(data))
         do {
-            while let request = waiting.first, let reply = try parser.next(from: &input, budget: request.budget) {
+            while let request = pendingRequests.first, let reply = try parser.next(from: &input, budget: request.budget)
+            {
                 replies.append(reply)
-                guard replies.count == request.count else { continue }
-                waiting.removeFirst().promise.succeed(replies)
+                guard replies.count == request.commandCount else { continue }
+                pendingRequests.removeFirst().promise.succeed(replies)
                 replies = []
             }
         } catch {
             return fail(ConnectionError(description: "the response is not in the Redis protocol"))
         }
-        if waiting.isEmpty, input.readableBytes > 0 {
+        if pendingRequests.isEmpty, input.readableBytes > 0 {
             // Data without a request is probably Redis's reason for rejecting the connection, for example in protected
             // mode.
             return fail(
@@ -81,7 +82,7 @@ final class RedisPipeline: ChannelInboundHandler {
 
     private func restartTimer() {
         timer?.cancel()
-        guard !waiting.isEmpty else { return }
+        guard !pendingRequests.isEmpty else { return }
         timer = context?.eventLoop.assumeIsolated().scheduleTask(in: .seconds(Self.readTimeoutSeconds)) {
             self.fail(ConnectionError(description: "there was no response within \(Self.readTimeoutSeconds) s"))
         }
@@ -91,7 +92,7 @@ final class RedisPipeline: ChannelInboundHandler {
         guard failure == nil else { return }
         failure = error
         timer?.cancel()
-        while let request = waiting.popFirst() { request.promise.fail(error) }
+        while let request = pendingRequests.popFirst() { request.promise.fail(error) }
         context?.close(promise: nil)
     }
 }

@@ -10,16 +10,16 @@ struct RedisReplyParser {
 
     /// The placeholder for a reply over its budget. No server can send this value, because an error cannot contain a
     /// line break.
-    static let oversized = Reply.failure("ERR the reply is too large\n")
+    static let oversizedReply = Reply.failure("ERR the reply is too large\n")
 
     private static let maximumDepth = 8
     private static let maximumLineBytes = 64 << 10
     /// The approximate memory overhead of an item, in addition to its content.
-    private static let itemBytes = 64
+    private static let itemOverheadBytes = 64
 
     private var openArrays: [(items: [Reply], missing: Int)] = []
     /// The unread length of the current bulk string, including its line terminator.
-    private var bulkBytes: Int?
+    private var remainingBulkBytes: Int?
     private var usedBytes = 0
 
     /// Parses the next reply. Returns `nil` if more input is needed.
@@ -33,7 +33,7 @@ struct RedisReplyParser {
             }
             guard openArrays.isEmpty else { continue }
             defer { usedBytes = 0 }
-            return usedBytes <= budget ? item : Self.oversized
+            return usedBytes <= budget ? item : Self.oversizedReply
         }
         return nil
     }
@@ -41,9 +41,11 @@ struct RedisReplyParser {
     /// Parses the next item that has no nested items. Array headers that precede the item are pushed onto `openArrays`.
     private mutating func nextItem(from input: inout ByteBuffer, budget: Int) throws(InvalidReply) -> Reply? {
         while true {
-            if let length = bulkBytes { return bulk(length, from: &input, keeps: usedBytes <= budget) }
-            guard let (marker, text) = try Self.line(from: &input) else { return nil }
-            usedBytes += Self.itemBytes + text.count
+            if let length = remainingBulkBytes {
+                return readBulk(length, from: &input, keepsContent: usedBytes <= budget)
+            }
+            guard let (marker, text) = try Self.readLine(from: &input) else { return nil }
+            usedBytes += Self.itemOverheadBytes + text.count
             switch (Unicode.Scalar(marker), text.asInteger) {
             case ("+", _): return .status(text)
             case ("-", _): return .error(text)
@@ -52,7 +54,7 @@ struct RedisReplyParser {
             case ("*", 0): return .array([])
             case ("$", let length?) where 0...1 << 32 ~= length:
                 usedBytes += Int(length)
-                bulkBytes = Int(length) + 2
+                remainingBulkBytes = Int(length) + 2
             case ("*", let count?) where count > 0 && openArrays.count < Self.maximumDepth:
                 openArrays.append(([], Int(count)))
             default: throw InvalidReply()
@@ -60,20 +62,20 @@ struct RedisReplyParser {
         }
     }
 
-    private mutating func bulk(_ length: Int, from input: inout ByteBuffer, keeps: Bool) -> Reply? {
-        if keeps {
+    private mutating func readBulk(_ length: Int, from input: inout ByteBuffer, keepsContent: Bool) -> Reply? {
+        if keepsContent {
             guard var bytes = input.readBytes(length: length) else { return nil }
             bytes.removeLast(2)
-            bulkBytes = nil
+            remainingBulkBytes = nil
             return .bulk(bytes)
         }
         let skipped = min(length, input.readableBytes)
         input.moveReaderIndex(forwardBy: skipped)
-        bulkBytes = skipped < length ? length - skipped : nil
-        return bulkBytes == nil ? .null : nil
+        remainingBulkBytes = skipped < length ? length - skipped : nil
+        return remainingBulkBytes == nil ? .null : nil
     }
 
-    private static func line(from input: inout ByteBuffer) throws(InvalidReply) -> (marker: UInt8, text: Bytes)? {
+    private static func readLine(from input: inout ByteBuffer) throws(InvalidReply) -> (marker: UInt8, text: Bytes)? {
         guard let end = input.readableBytesView.firstIndex(of: 0x0A) else {
             guard input.readableBytes <= maximumLineBytes else { throw InvalidReply() }
             return nil

@@ -21,8 +21,8 @@ struct RedisURL: Sendable, CustomStringConvertible {
     /// Parses a URL.
     /// - Parameter role: what error messages call the URL. They never quote the URL, because it may contain a password.
     init(_ text: String, role: String) throws {
-        let invalid = ValidationError("\(role) must have the form redis://[USER:PASSWORD@]HOST[:PORT][/DB]")
-        guard let separator = text.firstRange(of: "://") else { throw invalid }
+        let formatError = ValidationError("\(role) must have the form redis://[USER:PASSWORD@]HOST[:PORT][/DB]")
+        guard let separator = text.firstRange(of: "://") else { throw formatError }
         let scheme = text[..<separator.lowerBound].lowercased()
         var rest = text[separator.upperBound...]
         var credentials: [Substring] = []
@@ -33,7 +33,7 @@ struct RedisURL: Sendable, CustomStringConvertible {
         let (host, path) = (String(rest.prefix { $0 != "/" }), rest.drop { $0 != "/" }.dropFirst())
         guard ["redis", "rediss"].contains(scheme), path.isEmpty || UInt16(path) != nil,
             let address = NetworkAddress(host) ?? NetworkAddress(host + ":6379")
-        else { throw invalid }
+        else { throw formatError }
         self.init(address: address, usesTLS: scheme == "rediss")
         database = Int(path)
         let decoded = credentials.compactMap {

@@ -18,14 +18,14 @@ struct RedisValueReader {
     private let type: ValueType
     private let budget: Budget
     private let valueLimit: Int
-    private var pageLength: Int
+    private var elementsPerPage: Int
     /// A scan cursor or the next stream ID; `nil` at the end.
     private var cursor: Bytes? = Bytes("0")
-    /// The number of elements read so far. `size` is their total size in bytes.
-    private(set) var offset = 0
-    private(set) var size: Int = 0
-    private var replies: Int = 0
-    private var digest: Hasher = Hasher()
+    /// The number of elements read so far. `bytesRead` is their total size in bytes.
+    private(set) var elementsRead = 0
+    private(set) var bytesRead: Int = 0
+    private var replyCount: Int = 0
+    private var listDigest: Hasher = Hasher()
     private var chunks: [RedisElements] = []
 
     /// Creates a reader for the value of `key`.
@@ -36,7 +36,7 @@ struct RedisValueReader {
         self.type = type
         self.budget = budget
         self.valueLimit = valueLimit
-        pageLength = budget == .small ? RedisElements.maximumCount : 8
+        elementsPerPage = budget == .small ? RedisElements.maximumCount : 8
     }
 
     /// Reads the whole list with one command, and therefore atomically. Call it before `next`.
@@ -44,7 +44,7 @@ struct RedisValueReader {
     mutating func readWholeList() async throws -> Bool {
         let command: RedisCommand = RedisCommand("LRANGE", key, Bytes("0"), Bytes("-1"))
         let reply: Reply = try await source.call(command, budget: budget.rawValue)
-        guard reply != RedisReplyParser.oversized else {
+        guard reply != RedisReplyParser.oversizedReply else {
             guard budget == .large else { throw OverBudget() }
             return false
         }
@@ -56,21 +56,21 @@ struct RedisValueReader {
     /// Whether the elements that were read still match the source. Lists are read by index, so a concurrent pop or trim
     /// can shift elements from a later page to an earlier page without changing the length.
     func stillMatchesSource() async throws -> Bool {
-        guard type == .list, replies > 1 else { return true }
-        var again: RedisValueReader = RedisValueReader(
+        guard type == .list, replyCount > 1 else { return true }
+        var secondReader: RedisValueReader = RedisValueReader(
             source, key: key, type: type, budget: budget, valueLimit: valueLimit)
-        while try await again.next() != nil {}
-        return again.digest.finalize() == digest.finalize()
+        while try await secondReader.next() != nil {}
+        return secondReader.listDigest.finalize() == listDigest.finalize()
     }
 
     /// Returns the next chunk, which is never empty, or `nil` at the end. A scan may return an element twice.
     mutating func next() async throws -> RedisElements? {
         while chunks.isEmpty, let cursor {
             let reply = try await source.call(command(at: cursor), budget: budget.rawValue)
-            guard reply != RedisReplyParser.oversized else {
+            guard reply != RedisReplyParser.oversizedReply else {
                 guard budget == .large else { throw OverBudget() }
-                guard pageLength > 1, type != .string else { throw tooLong }
-                pageLength = max(1, pageLength / 8)
+                guard elementsPerPage > 1, type != .string else { throw valueTooLargeError }
+                elementsPerPage = max(1, elementsPerPage / 8)
                 continue
             }
             try add(try elements(in: reply))
@@ -79,31 +79,33 @@ struct RedisValueReader {
     }
 
     private mutating func add(_ elements: [[Bytes]]) throws {
-        let page = RedisElements(type: type, elements: elements, offset: offset)
-        guard page.elements.joined().allSatisfy({ $0.count <= valueLimit }) else { throw tooLong }
-        (offset, size, replies) = (offset + elements.count, size + page.size, replies + 1)
+        let page = RedisElements(type: type, elements: elements, offset: elementsRead)
+        guard page.elements.joined().allSatisfy({ $0.count <= valueLimit }) else { throw valueTooLargeError }
+        (elementsRead, bytesRead, replyCount) = (elementsRead + elements.count, bytesRead + page.size, replyCount + 1)
         if type == .list {
             for element in elements.joined() {
-                digest.combine(element.count)
-                element.withUnsafeBytes { digest.combine(bytes: $0) }
+                listDigest.combine(element.count)
+                element.withUnsafeBytes { listDigest.combine(bytes: $0) }
             }
         }
         chunks = page.chunks.reversed()
-        let fitting = RedisElements.maximumBytes * page.elements.count / max(1, page.size)
-        pageLength = max(1, min(fitting, 8 * pageLength, RedisElements.maximumCount))
+        let fittingCount = RedisElements.maximumBytes * page.elements.count / max(1, page.size)
+        elementsPerPage = max(1, min(fittingCount, 8 * elementsPerPage, RedisElements.maximumCount))
     }
 
-    private var tooLong: RedisConnection.Rejection {
+    private var valueTooLargeError: RedisConnection.Rejection {
         let part = type == .string ? "its value" : "one of its elements"
         return RedisConnection.Rejection(
             message: "\(part) exceeds the limit of \(valueLimit) bytes (max_redis_value_bytes)")
     }
 
     private func command(at cursor: Bytes) -> RedisCommand {
-        let count = [Bytes("COUNT"), Bytes(decimal: pageLength)]
+        let count = [Bytes("COUNT"), Bytes(decimal: elementsPerPage)]
         return switch type {
         case .string: RedisCommand("GET", key)
-        case .list: RedisCommand("LRANGE", key, Bytes(decimal: offset), Bytes(decimal: offset + pageLength - 1))
+        case .list:
+            RedisCommand(
+                "LRANGE", key, Bytes(decimal: elementsRead), Bytes(decimal: elementsRead + elementsPerPage - 1))
         case .set: RedisCommand("SSCAN", key, cursor) + count
         case .hash: RedisCommand("HSCAN", key, cursor) + count
         case .zset: RedisCommand("ZSCAN", key, cursor) + count
@@ -119,17 +121,17 @@ struct RedisValueReader {
             return reply == .null ? [] : [[try reply.bytes()]]
         case .list:
             let values = try reply.items().map { [try $0.bytes()] }
-            if values.count < pageLength { cursor = nil }
+            if values.count < elementsPerPage { cursor = nil }
             return values
         case .stream:
             let entries = try reply.items().map(RedisElements.streamEntry)
-            cursor = entries.count < pageLength ? nil : try Self.streamID(after: entries.last?.first ?? [])
+            cursor = entries.count < elementsPerPage ? nil : try Self.streamID(after: entries.last?.first ?? [])
             return entries
         case .set, .hash, .zset:
             let (next, items) = try reply.pair()
             cursor = try next.bytes() == Bytes("0") ? nil : try next.bytes()
             let (parts, width) = (try items.items().map { try $0.bytes() }, type == .set ? 1 : 2)
-            guard parts.count.isMultiple(of: width) else { throw Reply.unexpected }
+            guard parts.count.isMultiple(of: width) else { throw Reply.unexpectedReplyError }
             return stride(from: 0, to: parts.count, by: width).map { Array(parts[$0..<$0 + width]) }
         }
     }
@@ -137,7 +139,7 @@ struct RedisValueReader {
     /// Returns the smallest stream ID after `id`. It is computed here because an exclusive range would need Redis 6.2.
     private static func streamID(after id: Bytes) throws -> Bytes? {
         let parts = id.text.split(separator: "-").compactMap { UInt64($0) }
-        guard parts.count == 2 else { throw Reply.unexpected }
+        guard parts.count == 2 else { throw Reply.unexpectedReplyError }
         if parts[1] < .max { return Bytes("\(parts[0])-\(parts[1] + 1)") }
         return parts[0] < .max ? Bytes("\(parts[0] + 1)-0") : nil
     }

@@ -9,27 +9,28 @@ import KVProtocols
 /// into a database that has no other records.
 final class RedisDatabaseImport {
     private let database: String
-    private let structure: EntrySpool = EntrySpool()
+    private let internalRecords: EntrySpool = EntrySpool()
     private let values: EntrySpool = EntrySpool()
-    private let tasks: EntrySpool = EntrySpool()
-    private var digests: Set<Int> = []
-    private var balances: [UInt64: UInt64] = [:]
-    private var heads: [UInt64: Key] = [:]
+    private let reclaimTasks: EntrySpool = EntrySpool()
+    private var recordDigests: Set<Int> = []
+    /// The sum of the checksums of each tree's head record and pages, by tree ID. It is 0 if the tree is complete.
+    private var treeChecksums: [UInt64: UInt64] = [:]
+    private var headKeysByTree: [UInt64: Key] = [:]
 
     init(_ database: String) { self.database = database }
 
     func add(_ entry: ImportEntry, named name: RedisRecordName) throws {
-        let spool: EntrySpool = name.section == nil ? values : name.section == .tasks ? tasks : structure
+        let spool: EntrySpool = name.section == nil ? values : name.section == .tasks ? reclaimTasks : internalRecords
         try spool.append(entry)
-        guard digests.insert(Self.digest(entry.key.bytes, entry.value)).inserted else { return }
+        guard recordDigests.insert(Self.digest(entry.key.bytes, entry.value)).inserted else { return }
         guard let (tree, share) = RedisRecordValue.balance(name, entry.value) else { return }
-        balances[tree, default: 0] &+= share
-        if name.section == nil { heads[tree] = entry.key }
+        treeChecksums[tree, default: 0] &+= share
+        if name.section == nil { headKeysByTree[tree] = entry.key }
     }
 
     /// The key of the first collection whose pages are missing, or were exported at a different time than its head
     /// record.
-    var incompleteCollection: Key? { heads.filter { balances[$0.key] != 0 }.values.min() }
+    var incompleteCollection: Key? { headKeysByTree.filter { treeChecksums[$0.key] != 0 }.values.min() }
 
     func write(_ reader: KeyReader, _ writer: ImportWriter, _ report: ImportReport) async throws {
         func reject(_ cause: String) { report.fail("the Redis database \(database): \(cause)") }
@@ -38,18 +39,18 @@ final class RedisDatabaseImport {
                 "the input lacks the matching pages of \(ImportReport.quoted(key.bytes)). Export the whole database "
                     + "again with this release")
         }
-        if let key = try await foreignRecord(reader) {
+        if let key = try await findRecordNotInInput(reader) {
             return reject(
                 "the cluster has other data in it, such as \(ImportReport.quoted(Array(key.utf8))). To replace the "
                     + "database, stop its clients and run `kv del --prefix '\(database)'` first. To merge two "
                     + "databases, import from a redis:// URL")
         }
-        let problems: Int = report.failed + report.different
+        let earlierProblemCount: Int = report.failedCount + report.conflictCount
         // Write in this order, so that clients never see a head record without its pages, and a task that frees pages
         // is never written before the record that it refers to.
-        for var spool in [structure, values, tasks] {
+        for var spool in [internalRecords, values, reclaimTasks] {
             try await Importer.run(&spool, writer, report)
-            guard spool !== structure || report.failed + report.different == problems else {
+            guard spool !== internalRecords || report.failedCount + report.conflictCount == earlierProblemCount else {
                 return reject("its keys were not written, because the internal records above were not")
             }
         }
@@ -57,21 +58,21 @@ final class RedisDatabaseImport {
 
     /// Returns the key of a record that the cluster has in this database but the input does not. An interrupted import
     /// leaves no such record, so running the import again passes this check.
-    private func foreignRecord(_ reader: KeyReader) async throws -> String? {
+    private func findRecordNotInInput(_ reader: KeyReader) async throws -> String? {
         try await Retry(for: .seconds(30)).run(explanation: { $0 }) {
             var found: String?
             try await reader.scan(database, [("values", "true")]) { page in
-                found = page.keys.first(where: isForeign)?.key
+                found = page.keys.first(where: isMissingFromInput)?.key
                 return found == nil
             }
             return found
         }
     }
 
-    private func isForeign(_ stored: EntryDocument) -> Bool {
+    private func isMissingFromInput(_ stored: EntryDocument) -> Bool {
         guard let name = RedisRecordName(stored.key), name.space != nil || name.section != nil else { return false }
         if name.section == .deduplication || name.section == .scripts { return false }
-        return !digests.contains(Self.digest(Array(stored.key.utf8), stored.bytes ?? []))
+        return !recordDigests.contains(Self.digest(Array(stored.key.utf8), stored.bytes ?? []))
     }
 
     private static func digest(_ key: [UInt8], _ value: [UInt8]) -> Int {

@@ -11,7 +11,7 @@ import KVProtocols
 struct RedisImportGuard: ImportSource {
     /// What the target cluster already stores for a database: its root record, and whether any collection has pages.
     /// Pages are checked only if the import overwrites.
-    private struct Stored {
+    private struct TargetDatabase {
         var root: [UInt8]?
         var hasPages: Bool = false
     }
@@ -24,8 +24,8 @@ struct RedisImportGuard: ImportSource {
     private let databases: RedisDatabases
     private let report: ImportReport
     private let overwrites: Bool
-    private var stored: [String: Stored] = [:]
-    private var held: [String: RedisDatabaseImport] = [:]
+    private var targetDatabases: [String: TargetDatabase] = [:]
+    private var deferredByName: [String: RedisDatabaseImport] = [:]
 
     init(_ source: ExportReader, _ reader: KeyReader, _ report: ImportReport, overwrites: Bool) {
         self.report = report
@@ -35,24 +35,24 @@ struct RedisImportGuard: ImportSource {
     }
 
     /// The deferred databases, sorted by name. They have all their records once `next` has returned `nil`.
-    var deferred: [RedisDatabaseImport] { held.sorted { $0.key < $1.key }.map(\.value) }
+    var deferredDatabases: [RedisDatabaseImport] { deferredByName.sorted { $0.key < $1.key }.map(\.value) }
 
     mutating func next() async throws -> ImportItem? {
         while let item = try source.next() {
             guard case .entry(let entry, let warning) = item, let name = RedisRecordName(entry.key.bytes),
-                name.space != nil || InternalRecordFilter.hides(entry.key.description, value: entry.value)
+                name.space != nil || InternalRecordFilter.isInternalRecord(entry.key.description, value: entry.value)
             else { return item }
             // Drop deduplication records, because each is useful only to the Redis listener that created it.
             if name.section == .deduplication { continue }
             if name.section == .scripts { return item }
-            guard held[name.database] == nil, try await isIndependent(entry, name) else {
-                let database: RedisDatabaseImport = held[name.database] ?? RedisDatabaseImport(name.database)
-                held[name.database] = database
+            guard deferredByName[name.database] == nil, try await isIndependent(entry, name) else {
+                let database: RedisDatabaseImport = deferredByName[name.database] ?? RedisDatabaseImport(name.database)
+                deferredByName[name.database] = database
                 if let warning { report.warn(ImportReport.quoted(entry.key.bytes), warning) }
                 try database.add(entry, named: name)
                 continue
             }
-            guard name.space != nil, let rejectionReason = try await rejectionReason(to: entry, name) else {
+            guard name.space != nil, let rejectionReason = try await rejectionReason(for: entry, name) else {
                 return item
             }
             return .failure("\(ImportReport.quoted(entry.key.bytes)): \(rejectionReason)")
@@ -60,6 +60,8 @@ struct RedisImportGuard: ImportSource {
         return nil
     }
 
+    /// Whether the entry can be written without other records: a value without pages, or a root record that the cluster
+    /// already has.
     private mutating func isIndependent(_ entry: ImportEntry, _ name: RedisRecordName) async throws -> Bool {
         switch name.section {
         case .root: try await inspect(name.database).root == entry.value
@@ -68,8 +70,8 @@ struct RedisImportGuard: ImportSource {
         }
     }
 
-    private mutating func rejectionReason(to entry: ImportEntry, _ name: RedisRecordName) async throws -> String? {
-        let database: Stored = try await inspect(name.database)
+    private mutating func rejectionReason(for entry: ImportEntry, _ name: RedisRecordName) async throws -> String? {
+        let database: TargetDatabase = try await inspect(name.database)
         if database.root != nil, !RedisRecordValue.isVisible(name, root: database.root) {
             return "Redis clients would not see it, because FLUSHDB or FLUSHALL has changed the prefixes of the "
                 + "database. Import from a redis:// URL, or run `kv del --prefix '\(name.database)'` first"
@@ -82,21 +84,21 @@ struct RedisImportGuard: ImportSource {
         return "it would replace a large Redis collection without freeing its pages. Delete that with `kv del` first"
     }
 
-    private mutating func inspect(_ database: String) async throws -> Stored {
-        if let known = stored[database] { return known }
-        guard stored.count < Self.maximumInspections else { return Stored() }
-        let found: Stored = try await retrying { [databases, overwrites] in
+    private mutating func inspect(_ database: String) async throws -> TargetDatabase {
+        if let cached = targetDatabases[database] { return cached }
+        guard targetDatabases.count < Self.maximumInspections else { return TargetDatabase() }
+        let found: TargetDatabase = try await retrying { [databases, overwrites] in
             do {
-                return Stored(
+                return TargetDatabase(
                     root: try await databases.root(of: database),
                     hasPages: overwrites ? try await databases.hasPages(database) : false)
-            } catch let failure as CommandFailure where failure.status == 403 {
+            } catch let failure as CommandFailure where failure.httpStatus == 403 {
                 // Assume that there is no database, because a token that is restricted to a longer prefix may not read
                 // the database's records.
-                return Stored()
+                return TargetDatabase()
             }
         }
-        stored[database] = found
+        targetDatabases[database] = found
         return found
     }
 

@@ -11,9 +11,9 @@ struct RedisRecordExport {
     private let reader: KeyReader
     private let prefix: String
     private let temporaryDirectory: String
-    private var lastListed: Key?
+    private var lastExportedListingKey: Key?
     /// The database that was last exported from a scan. Its remaining entries in the listing are dropped.
-    private var scanned: String?
+    private var scannedDatabase: String?
 
     init(_ reader: KeyReader, prefix: String, temporaryDirectory: String) {
         self.reader = reader
@@ -25,25 +25,25 @@ struct RedisRecordExport {
     /// - Parameter entry: the next entry of the listing, in which a database's internal records precede its values.
     mutating func export(_ entry: ImportEntry, to add: (ImportEntry) throws -> Void) async throws {
         guard let name = RedisRecordName(entry.key.bytes) else { return try add(entry) }
-        guard name.database != scanned else { return }
-        let isCovered: Bool = name.database.utf8.starts(with: prefix.utf8)
-        if isCovered, InternalRecordFilter.hides(entry.key.description, value: entry.value) {
-            scanned = name.database
-            return try await scan(name, to: add)
+        guard name.database != scannedDatabase else { return }
+        let prefixCoversDatabase: Bool = name.database.utf8.starts(with: prefix.utf8)
+        if prefixCoversDatabase, InternalRecordFilter.isInternalRecord(entry.key.description, value: entry.value) {
+            scannedDatabase = name.database
+            return try await exportFromScan(name, to: add)
         }
         if name.space != nil, RedisRecordValue.tree(ofHead: entry.value) != nil {
             let cause: String =
-                isCovered
+                prefixCoversDatabase
                 ? "became a large Redis collection during the export. Run the command again"
                 : "is a large Redis collection, whose elements are outside the prefix. Export the whole database "
                     + "with --prefix '\(name.database)'"
             throw CommandFailure(.error, "cannot export \(ImportReport.quoted(entry.key.bytes)): it \(cause)")
         }
-        lastListed = entry.key
+        lastExportedListingKey = entry.key
         try add(entry)
     }
 
-    private func scan(_ name: RedisRecordName, to add: (ImportEntry) throws -> Void) async throws {
+    private func exportFromScan(_ name: RedisRecordName, to add: (ImportEntry) throws -> Void) async throws {
         guard let support = try await BackupSupport.fetch(from: reader.client) else {
             throw CommandFailure(
                 .error,
@@ -73,7 +73,7 @@ struct RedisRecordExport {
     /// Throws a transient failure if the scan caught a large Redis command partway through applying its writes (its
     /// write set). Collections can then be incomplete, which an import would reject.
     private static func requireNoWriteSet(in pages: PageSpool, of database: String) throws {
-        let root: Key = RedisRecord.root(of: database)
+        let root: Key = RedisRecord.rootKey(of: database)
         try pages.replay { page in
             for stored in try BackupPage(page).records()
             where stored.key == root && RedisRecord.hasWriteSet(root: stored.record.value ?? []) {
@@ -89,8 +89,8 @@ struct RedisRecordExport {
     /// an import does not need it.
     private func entry(of stored: SnapshotRecord) throws -> ImportEntry? {
         guard let value = stored.record.value, let name = RedisRecordName(stored.key.bytes) else { return nil }
-        if name.section == .deduplication || name.section == .writeSets, name.isGenerated { return nil }
-        if let lastListed, stored.key <= lastListed, !name.isGenerated { return nil }
+        if name.section == .deduplication || name.section == .writeSets, name.hasGeneratedIDs { return nil }
+        if let lastExportedListingKey, stored.key <= lastExportedListingKey, !name.hasGeneratedIDs { return nil }
         if name.section == .root, RedisRecordValue.isUnusableRoot(value, of: name) {
             throw CommandFailure(
                 .error,

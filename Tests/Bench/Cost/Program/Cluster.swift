@@ -54,7 +54,7 @@ final class Cluster {
             for peer in infos where peer.id != own.id { node.receive(.connected(peer.id)) }
         }
         let partitions: [PartitionID] = (0..<Self.partitions).map { PartitionID(UInt16($0)) }
-        try run(stepNanoseconds: 10_000_000) { partitions.allSatisfy { leader(of: $0).leads($0) } }
+        try run(stepNanoseconds: 10_000_000) { partitions.allSatisfy { leader(of: $0).isSyncedLeader($0) } }
         // New leaders keep a change log for three seconds, in case a watcher connects.
         let settled: UInt64 = clock.monotonicMilliseconds() + 3_500
         try run(stepNanoseconds: 50_000_000) { clock.monotonicMilliseconds() >= settled }

@@ -17,7 +17,7 @@ final class RedisHost: ClientHost {
     private(set) lazy var client = DatabaseClient(
         host: self,
         settings: DatabaseClient.Settings(
-            database: Self.database, sender: 1, address: "n:3", timeout: 5_000, valueBytes: 1 << 20))
+            database: Self.database, sender: 1, address: "n:3", timeout: 5_000, maximumValueBytes: 1 << 20))
     private let cluster: Cluster
     private let partition: PartitionID
     private let replies = Replies()
@@ -28,12 +28,12 @@ final class RedisHost: ClientHost {
     init(_ cluster: Cluster) throws {
         guard let layout = KeyLayout(database: Self.database) else { throw Failure("the database's name is invalid") }
         self.cluster = cluster
-        partition = layout.root.partition(of: Cluster.partitions)
+        partition = layout.rootKey.partition(of: Cluster.partitions)
     }
 
     var now: UInt64 { cluster.clock.monotonicMilliseconds() }
-    var wall: UInt64 { cluster.clock.wallMilliseconds() }
-    var level: Int { ClusterLevel.newest }
+    var wallMilliseconds: UInt64 { cluster.clock.wallMilliseconds() }
+    var clusterLevel: Int { ClusterLevel.newest }
 
     func schedule(after milliseconds: UInt64) { due = min(due, now + milliseconds) }
 

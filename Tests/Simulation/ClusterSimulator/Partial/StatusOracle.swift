@@ -80,7 +80,8 @@ final class StatusOracle {
         if health.verdict == .ok { time.fail(.health, "\(name) has no controller, but reports ok") }
         let isPeerServed = cluster.controller.embedded.contains { peer in
             let id = host.status.map?.node(named: peer.process.name)?.id
-            return id.map(host.status.connected.contains) == true && time.now < peer.process.respondedAt + 1_000_000
+            return id.map(host.status.connectedPeers.contains) == true
+                && time.now < peer.process.respondedAt + 1_000_000
                 && time.now > peer.process.searchedAt + 5_000_000
         }
         guard isPeerServed else { return }

@@ -38,7 +38,7 @@ final class SteadyTraffic: @unchecked Sendable {
         let operation: Operation = time.random.chance(0.6) ? .put(key, value: value, expiresAt: 0, .none) : .get(key)
         send(operation, timeout: 5_000_000) { [self] failure, outcome in
             time.trace("steady request failed: \(failure) \(outcome)")
-            if outcome != .refused(.overloaded) { failures.append(failure) }
+            if outcome != .rejected(.overloaded) { failures.append(failure) }
         }
     }
 
@@ -64,7 +64,7 @@ final class SteadyTraffic: @unchecked Sendable {
         process.put(
             .operation(partition, operation, deadline: process.deadline(after: timeout)) { [time] result in
                 switch result.outcome {
-                case .refused, .unknown:
+                case .rejected, .unknown:
                     onFailure(Failure(at: time.now, node: name, partition: Int(partition.rawValue)), result.outcome)
                 default: break
                 }

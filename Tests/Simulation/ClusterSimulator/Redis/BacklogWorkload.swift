@@ -50,7 +50,9 @@ final class BacklogWorkload: RedisWorkload {
                 time.run(for: 40_000_000) { !call.isWaiting }
                 if call.reply != nil { break }
                 // Writes that were in flight have taken the reserve.
-                if hosts.contains(where: { $0.process?.storage.view.journalBytes ?? 0 > Self.halfReserve }) { return }
+                if hosts.contains(where: { $0.process?.storage.view.unflushedJournalBytes ?? 0 > Self.halfReserve }) {
+                    return
+                }
                 if time.now > deadline { return clients.fail(.liveness, "\(call) keeps failing after the faults") }
                 time.run(for: 200_000)
             }

@@ -81,7 +81,7 @@ final class RedisClients {
                 _ = query("DEL " + keys[start...].prefix(count).joined(separator: " "), database: database)
             }
         }
-        time.count(.redisResends, listeners.reduce(0) { $0 + Int($1.client.resends) })
+        time.count(.redisResends, listeners.reduce(0) { $0 + Int($1.client.resendCount) })
     }
 
     /// The first page or reclaim task that is still stored.

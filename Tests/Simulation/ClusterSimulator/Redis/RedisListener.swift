@@ -21,17 +21,17 @@ final class RedisListener: ClientHost, @unchecked Sendable {
         self.process = process
         self.scenario = scenario
         self.time = time
-        partition = RedisScenario.layout.root.partition(of: partitions)
+        partition = RedisScenario.layout.rootKey.partition(of: partitions)
         let settings = DatabaseClient.Settings(
             database: RedisScenario.database, sender: time.random.next(), address: "\(process.name):4",
-            timeout: scenario.timeout, valueBytes: 1 << 20)
+            timeout: scenario.timeout, maximumValueBytes: 1 << 20)
         client = DatabaseClient(host: self, settings: settings)
         schedule(after: 0)
     }
 
     var now: UInt64 { process.deadline(after: 0) }
-    var wall: UInt64 { time.wallMilliseconds }
-    var level: Int { process.core.cluster.level }
+    var wallMilliseconds: UInt64 { time.wallMilliseconds }
+    var clusterLevel: Int { process.core.cluster.level }
 
     func trace(_ text: String) { time.trace("\(process.name): \(text)") }
 
@@ -68,8 +68,8 @@ final class RedisListener: ClientHost, @unchecked Sendable {
                 if exchange(&isResponded, with: true) { time.fail(.outcomes, "a message got a second response") }
                 process.after(0) { completion(reply) }
             }
-            guard let core else { return finish(.refused(.failed)) }
-            core.calls.call(partition, message, timeout: timeout, completion: finish)
+            guard let core else { return finish(.rejected(.failed)) }
+            core.applicationCalls.call(partition, message, timeout: timeout, completion: finish)
         }
     }
 }

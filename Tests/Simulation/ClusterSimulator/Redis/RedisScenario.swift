@@ -30,7 +30,7 @@ struct RedisScenario {
         hasWorker = random.chance(0.7)
         isHurried = random.chance(0.5)
         if random.chance(0.5), !isCalm {
-            largeCommits.undividedRecords = random.pick([6, 12])
+            largeCommits.maximumUndividedRecords = random.pick([6, 12])
             largeCommits.stepRecords = 3
         }
     }
@@ -74,23 +74,23 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
     }
 
     var now: UInt64 { base.now }
-    var wall: UInt64 { base.wall }
+    var wallMilliseconds: UInt64 { base.wallMilliseconds }
     var reader: any PartitionReader { self }
     var areReadsSlow: Bool { base.areReadsSlow }
-    var level: Int { base.level }
-    var acceptsReclaimNotes: Bool { base.acceptsReclaimNotes }
+    var clusterLevel: Int { base.clusterLevel }
+    var acceptsReclaimNotesWhenFull: Bool { base.acceptsReclaimNotesWhenFull }
     var isFlushingBacklog: Bool { base.isFlushingBacklog }
-    var droppedExpirations: UInt64 { base.droppedExpirations }
-    var isClosing: Bool { base.isClosing }
-    var end: LeadershipEnd? { base.end }
+    var droppedExpirationCount: UInt64 { base.droppedExpirationCount }
+    var isSteppingDown: Bool { base.isSteppingDown }
+    var endedLeadership: EndedLeadership? { base.endedLeadership }
 
-    func directlyFollows(_ end: LeadershipEnd) -> Bool? { base.directlyFollows(end) }
-    func holds(_ key: Key) -> Bool { base.holds(key) }
+    func directlyFollows(_ end: EndedLeadership) -> Bool? { base.directlyFollows(end) }
+    func ownsKey(_ key: Key) -> Bool { base.ownsKey(key) }
 
     func submit(_ operation: Operation, completion: @escaping (Outcome) -> Void) {
         if Self.appliesStep(operation), scenario.isMishap(time) {
             time.count(.redisStalledSteps)
-            return later { completion(.refused(.full)) }
+            return later { completion(.rejected(.full)) }
         }
         base.submit(operation) { [self] outcome in
             if outcome == .passed { hasPassedBarrier = true }
@@ -106,7 +106,7 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
         guard case .transaction(let transaction) = operation, case .delete(let key, _) = transaction.then.last else {
             return false
         }
-        return key.hasPrefix(parts) && transaction.then.first?.key == RedisScenario.layout.root
+        return key.hasPrefix(parts) && transaction.then.first?.key == RedisScenario.layout.rootKey
     }
 
     func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) -> () -> Void {
@@ -122,12 +122,12 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
         return { isCancelled = true }
     }
 
-    func holdExpiry(of prefix: [UInt8]) {
+    func suspendExpiry(of prefix: [UInt8]) {
         time.count(.redisExpiryHolds)
-        base.holdExpiry(of: prefix)
+        base.suspendExpiry(of: prefix)
     }
 
-    func releaseExpiry(of prefix: [UInt8]) { base.releaseExpiry(of: prefix) }
+    func resumeExpiry(of prefix: [UInt8]) { base.resumeExpiry(of: prefix) }
 
     func takeExpirations(tagged tag: [UInt8]) -> [Expiration] {
         let expirations = base.takeExpirations(tagged: tag)
@@ -141,9 +141,9 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
 
     // MARK: PartitionReader
 
-    var milliseconds: UInt64 {
+    var monotonicMilliseconds: UInt64 {
         if scenario.isHurried, time.random.chance(0.2) { extraMilliseconds += 100 }
-        return base.reader.milliseconds + extraMilliseconds
+        return base.reader.monotonicMilliseconds + extraMilliseconds
     }
 
     /// A replica is stale only briefly after an election, so this sometimes repeats the key's previous result.

@@ -43,14 +43,14 @@ final class DiskFiller: @unchecked Sendable {
         guard let storage = host.process?.storage else { return "\(volume), down" }
         let files = storage.journal.metrics
         return """
-            \(volume), \(storage.diskCondition), unflushed \(storage.view.journalBytes), \(files.segments) segments of \
-            \(files.bytes), reserve \(files.reserveSpace ?? -1), ballast \(storage.directory.ballast.presentBytes)
+            \(volume), \(storage.diskCondition), unflushed \(storage.view.unflushedJournalBytes), \(files.segmentCount) segments of \
+            \(files.totalSegmentBytes), reserve \(files.remainingReserveBytes ?? -1), ballast \(storage.directory.ballast.presentBytes)
             """
     }
 
     private func noteShortage() {
         let isShort = cluster.hosts.contains { host in
-            let unflushed = host.process?.storage.view.journalBytes ?? 0
+            let unflushed = host.process?.storage.view.unflushedJournalBytes ?? 0
             // A transaction of three values is stored twice, with a margin, in both the journal and the backend.
             return host.drive.freeBytes < space.diskReserve * 5 / 4 + 15 * space.valueBytes + 2 * unflushed
                 || host.process?.storage.directory.ballast.isShort == true
@@ -80,11 +80,11 @@ final class DiskFiller: @unchecked Sendable {
         }
         let writes = puts.map(Self.operation)
         send(isTransaction ? .transaction(Transaction(tests: [], then: writes, otherwise: [])) : writes[0]) { [self] in
-            if case .refused = $0 { keys.removeAll { key in puts.contains { $0.key == key } } }
+            if case .rejected = $0 { keys.removeAll { key in puts.contains { $0.key == key } } }
             switch $0 {
             case .written, .transacted(true, _):
                 for put in puts { acknowledged[put.key] = put.bytes }
-            case .refused(.full):
+            case .rejected(.full):
                 time.count(.fullRejections)
                 noteShortage()
                 // A node reports a write that did not fit for five seconds, and measures its disk every one or two.
@@ -134,7 +134,7 @@ final class DiskFiller: @unchecked Sendable {
         if time.random.chance(0.3) {
             for host in cluster.hosts { host.drive.volume?.capacity += 1 << 24 }
             finish("reads", acknowledged.keys.sorted(), { .get($0) }) { [self] key, outcome in
-                if case .refused = outcome { return false }
+                if case .rejected = outcome { return false }
                 if outcome.valueBytes != acknowledged[key] { time.fail(.durability, "\(key) was lost: \(outcome)") }
                 return true
             }
@@ -164,7 +164,7 @@ final class DiskFiller: @unchecked Sendable {
             let missing = files.missingReserveBytes + storage.directory.ballast.usedBytes
             let needed =
                 space.diskReserve * 5 / 4 + 2
-                * max(storage.settings.segmentBytes, storage.settings.reserves.largestJournal)
+                * max(storage.settings.segmentBytes, storage.settings.reserves.maximumJournalBytes)
             if missing > 0, host.drive.freeBytes >= needed {
                 return "\(host.name) lacks \(missing) bytes of its reserves"
             }

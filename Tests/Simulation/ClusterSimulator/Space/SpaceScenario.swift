@@ -8,7 +8,7 @@ import KVReplication
 /// their size, so the reserves are tighter than on a server.
 struct SpaceScenario {
     static let scale = 128
-    static let unit = Reserves.standardUnit / scale
+    static let unit = Reserves.defaultUnitBytes / scale
     static let freeHeaderBytes = SegmentHeader.length - SegmentHeader.length / scale
 
     let capacities: [String: Int]
@@ -26,8 +26,8 @@ struct SpaceScenario {
         let sizes = (isForRedis ? [256, 320, 384] : [96, 128, 256]).map { ($0 << 20) / Self.scale }
         let common = random.chance(0.6) ? random.pick(sizes) : nil
         capacities = Dictionary(uniqueKeysWithValues: names.map { ($0, common ?? random.pick(sizes)) })
-        valueLimit = (isForRedis ? ValueLimits.standard.redis : ValueLimits.standard.ordinary) / Self.scale
-        valueBytes = hasRedis && random.chance(0.7) ? ValueLimits.standard.ordinary / Self.scale : valueLimit
+        valueLimit = (isForRedis ? ValueLimits.defaults.redis : ValueLimits.defaults.ordinary) / Self.scale
+        valueBytes = hasRedis && random.chance(0.7) ? ValueLimits.defaults.ordinary / Self.scale : valueLimit
         transactionValues = isForRedis ? 2 : 3
         diskReserve = random.pick([0, 1, 1]) * sizes[0] / 8
         keepsPages = random.chance(0.5)
@@ -39,9 +39,9 @@ struct SpaceScenario {
     func adjust(_ settings: inout NodeStorage.Settings) {
         var reserves = Reserves(
             valueBytes: valueLimit * Self.scale,
-            transactionBytes: MachineSettings().transactionBytes + transactionValues * valueLimit * Self.scale)
-        reserves.journal /= Self.scale
-        reserves.largestJournal /= Self.scale
+            transactionBytes: MachineSettings().maximumTransactionBytes + transactionValues * valueLimit * Self.scale)
+        reserves.journalBytes /= Self.scale
+        reserves.maximumJournalBytes /= Self.scale
         (settings.reserves, settings.reserveBytes) = (reserves, diskReserve)
         (settings.segmentBytes, settings.overlayLimitBytes) = ((16 << 20) / Self.scale, (64 << 20) / Self.scale)
         settings.flushBytes /= Self.scale

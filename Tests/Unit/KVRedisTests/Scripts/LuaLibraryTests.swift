@@ -35,7 +35,9 @@ import Testing
         ("('a'):match('%')", "malformed pattern (ends with '%')"), ("('a'):match('a)')", "invalid pattern capture"),
         ("('a'):match(('()'):rep(33))", "too many captures"),
     ])
-    func patterns(expression: String, result: String) { #expect(values(of: expression) == .text(result)) }
+    func stringPatternFunctionsReturnTheExpectedResults(expression: String, result: String) {
+        #expect(values(of: expression) == .text(result))
+    }
 
     @Test(arguments: [
         ("hex(cmsgpack.pack(127, 128, 256, 2^16, 2^32))", "7fcc80cd0100ce00010000cf0000000100000000"),
@@ -54,7 +56,9 @@ import Testing
         ("cmsgpack.unpack('\\193')", "Bad data format in input."),
         ("cmsgpack.unpack_one('', 1)", "Start offset 1 greater than input length 0."),
     ])
-    func messagePack(expression: String, result: String) { #expect(values(of: expression) == .text(result)) }
+    func cmsgpackPacksAndUnpacksValues(expression: String, result: String) {
+        #expect(values(of: expression) == .text(result))
+    }
 
     @Test(arguments: [
         ("hex(struct.pack('>hI3<Hf', -2, 1, 3, 1.5))", "fffe00000103000000c03f"),
@@ -66,7 +70,9 @@ import Testing
         ("struct.unpack('b', 'a', 3)", "bad argument #2 to 'unpack' (data string too short)"),
         ("struct.size('c9999999999')", "integral size overflow"),
     ])
-    func structures(expression: String, result: String) { #expect(values(of: expression) == .text(result)) }
+    func structPacksAndUnpacksValues(expression: String, result: String) {
+        #expect(values(of: expression) == .text(result))
+    }
 
     @Test(arguments: [
         ("('ab'):rep(3), ('a'):rep(-1), (''):rep(2^31)", "ababab,,"), ("unpack({1, 2, 3}, 2)", "2,3"),
@@ -81,6 +87,8 @@ import Testing
             "1,[9,2,3,7]"
         ),
     ])
-    func standardFunctions(expression: String, result: String) { #expect(values(of: expression) == .text(result)) }
+    func standardFunctionsReturnTheExpectedResults(expression: String, result: String) {
+        #expect(values(of: expression) == .text(result))
+    }
 }
 #endif

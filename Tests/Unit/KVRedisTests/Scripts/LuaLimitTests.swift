@@ -87,7 +87,7 @@ import Testing
         #expect(redis.lua(script) == .integer(200_000))
     }
 
-    @Test func equalLongStringsAreIdenticalDuringCollections() {
+    @Test func equalLongStringsStayEqualDuringGarbageCollection() {
         let script = """
             local kept = {}
             for i = 1, 50000 do
@@ -122,12 +122,12 @@ import Testing
 
     @Test(arguments: [(true, 40, 20), (true, 10, 10), (false, 40, 40)])
     func aReadOnlyTokenHasTheLowerOfTwoTimeLimits(isReadOnly: Bool, configured: UInt64, granted: Int) {
-        let redis = MemoryDatabase.withLua(milliseconds: configured) { $0.readOnlyMilliseconds = 20 }
-        redis.cursors.servesReadOnlyToken = isReadOnly
+        let redis = MemoryDatabase.withLua(milliseconds: configured) { $0.readOnlyTimeoutMilliseconds = 20 }
+        redis.cursors.isServingReadOnlyToken = isReadOnly
         #expect(redis.luaError("while true do end").hasPrefix("BUSY the script ran for more than \(granted) ms"))
     }
 
-    @Test func aScriptCannotCatchALimitOfTheDatabase() {
+    @Test func aScriptCannotCatchADatabaseLimitError() {
         let redis = MemoryDatabase.withLua()
         redis.limits.writtenRecords = 10
         let reply = redis.lua("for i = 1, 20 do pcall(redis.pcall, 'rpush', i, 1) end")
@@ -135,7 +135,7 @@ import Testing
         #expect(redis.records.isEmpty)
     }
 
-    @Test func anErrorOfTheSourcePassesThroughAScript() {
+    @Test func aScriptCannotCatchARecordSourceError() {
         final class Source: RecordSource {
             struct Failure: Error {}
 

@@ -39,7 +39,7 @@ import Testing
         "local seen = collectgarbage('setpause', 1000) return seen",
         "local seen = redis.call('hget', 'h', 'f') redis.setresp(3) return type(seen)",
     ])
-    func nothingOutlastsAScript(script: String) {
+    func noStatePersistsBetweenScripts(script: String) {
         let first = redis.lua(script)
         #expect(redis.lua(script) == first)
     }

@@ -26,7 +26,7 @@ import Testing
         #expect(redis("eval", "", -1) == .failure("ERR Number of keys can't be negative"))
     }
 
-    @Test func aLoadedScriptIsPermanentAndRunsOnAnotherEngine() {
+    @Test func aLoadedScriptIsPermanentAndRunsOnAnotherScriptEngine() {
         let digest = scriptDigest("return 7")
         redis.lua("return 7")
         #expect(redis("script", "load", "return 7") == .text(digest))
@@ -105,7 +105,7 @@ import Testing
         ("#!python\n", "ERR Unexpected engine in script shebang: #!python"),
         ("#!lua", "ERR Invalid script shebang"),
     ])
-    func errorsHaveRedisTexts(script: String, text: String) {
+    func errorMessagesMatchRedis(script: String, text: String) {
         #expect(redis.luaError(script).hasPrefix(text))
     }
 
@@ -122,7 +122,7 @@ import Testing
         let run: ([String]) throws -> Reply = { words in
             let arguments = words.map { Bytes($0.utf8) }
             return try redis.commit {
-                $0.mayWrite = false
+                $0.hasWritePermission = false
                 return try $0.call(CommandTable.resolve(arguments), arguments)
             }
         }
@@ -141,17 +141,19 @@ import Testing
         try redis.commit { context in
             _ = try context.call(CommandTable.resolve(arguments[0]), arguments[0])
             #expect(try context.call(CommandTable.resolve(arguments[1]), arguments[1]) == .null)
-            #expect(context.database == 0 && context.version == .resp2 && context.mayWrite && context.isStandalone)
+            #expect(
+                context.database == 0 && context.version == .resp2 && context.hasWritePermission && context.isStandalone
+            )
             #expect(context.pendingWait == nil)
         }
     }
 
-    @Test func aFullCacheCompilesScriptsAgain() {
+    @Test func scriptsEvictedFromAFullCacheAreRecompiled() {
         let redis = MemoryDatabase.withLua { $0.cacheBytes = 200_000 }
         let scripts = (0..<8).map { "return #'\(String(repeating: "x", count: 20_000 + $0))'" }
         for script in scripts { redis("script", "load", script) }
-        #expect(redis.scripts?.cached(Bytes(scriptDigest(scripts[0]).utf8)) == nil)
-        #expect(redis.scripts?.cached(Bytes(scriptDigest(scripts[7]).utf8)) != nil)
+        #expect(redis.scripts?.cachedScript(Bytes(scriptDigest(scripts[0]).utf8)) == nil)
+        #expect(redis.scripts?.cachedScript(Bytes(scriptDigest(scripts[7]).utf8)) != nil)
         #expect(redis("evalsha", scriptDigest(scripts[0]), 0) == .integer(20_000))
     }
 }

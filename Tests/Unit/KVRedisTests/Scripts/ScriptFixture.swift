@@ -8,7 +8,7 @@ extension MemoryDatabase {
         -> MemoryDatabase
     {
         var limits = LuaEngine.Limits()
-        limits.milliseconds = milliseconds
+        limits.timeoutMilliseconds = milliseconds
         adjust(&limits)
         let database = MemoryDatabase()
         database.scripts = LuaEngine(limits: limits)
@@ -25,5 +25,5 @@ extension MemoryDatabase {
     }
 }
 
-func scriptDigest(_ script: String) -> String { SHA1.hexadecimal(Array(script.utf8)).text }
+func scriptDigest(_ script: String) -> String { SHA1.hexDigest(Array(script.utf8)).text }
 #endif

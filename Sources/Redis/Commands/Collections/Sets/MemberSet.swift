@@ -36,8 +36,8 @@ final class MemberSet {
 
     func reply(_ context: CommandContext) throws -> Reply { try tree.reply(.set, in: tree.ranks, .keys, context) }
 
-    /// Returns random members. `Tree.randomItems` defines the meaning of `wanted`.
-    func randomMembers(_ wanted: Int64) throws -> [Bytes] { try tree.randomItems(wanted).map(\.key) }
+    /// Returns random members. `Tree.randomItems` defines the meaning of `requestedCount`.
+    func randomMembers(_ requestedCount: Int64) throws -> [Bytes] { try tree.randomItems(requestedCount).map(\.key) }
 
     func scan(_ options: ScanOptions) throws -> (members: [Bytes], next: Bytes?) {
         let (items, next) = try tree.scan(options)
@@ -68,15 +68,15 @@ final class MemberSet {
         guard collection.prefersRebuild(removing: ranks.count) else {
             let popped = try ranks.map { rank in
                 let member = try tree.item(at: rank).key
-                try keyspace.budget.hold(element: member)
+                try keyspace.budget.holdForCommand(element: member)
                 return member
             }
             for rank in try keyspace.budget.sorted(ranks, length: { _ in 0 }, by: >) { try tree.remove(at: rank) }
             return popped
         }
-        let (all, chosen) = (try members(), Set(ranks))
+        let (all, poppedRanks) = (try members(), Set(ranks))
         collection.removeAll()
-        for rank in all.indices where !chosen.contains(rank) { try tree.append(all[rank]) }
+        for rank in all.indices where !poppedRanks.contains(rank) { try tree.append(all[rank]) }
         return ranks.map { all[$0] }
     }
 

@@ -3,17 +3,17 @@ enum SetAlgebra {
     private typealias Operation = @Sendable (_ keys: ArraySlice<Bytes>, CommandContext) throws -> [Bytes]
 
     static let commands =
-        forms(of: "sdiff", difference) + forms(of: "sunion", union)
-        + forms(of: "sinter") { try intersection($0, $1, limit: .max) }
-        + [Command("sintercard", -3, .long, keys: .counted(at: 1), intersectionCount)]
+        commandPair(of: "sdiff", difference) + commandPair(of: "sunion", union)
+        + commandPair(of: "sinter") { try intersection($0, $1, limit: .max) }
+        + [Command("sintercard", -3, .longRunning, keys: .counted(at: 1), intersectionCount)]
 
     /// Returns the operation's two commands: one replies with the result, and the other stores it.
-    private static func forms(of name: String, _ operation: @escaping Operation) -> [Command] {
+    private static func commandPair(of name: String, _ operation: @escaping Operation) -> [Command] {
         [
-            Command(name, -2, .long, keys: .all) { arguments, context in
+            Command(name, -2, .longRunning, keys: .all) { arguments, context in
                 .set(try operation(arguments[1...], context).map(Reply.bulk))
             },
-            Command(name + "store", -3, [.write, .long], keys: .all) { arguments, context in
+            Command(name + "store", -3, [.write, .longRunning], keys: .all) { arguments, context in
                 let members = try operation(arguments[2...], context)
                 try MemberSet.store(members, at: arguments[1], event: name + "store", context)
                 return .count(members.count)
@@ -35,7 +35,7 @@ enum SetAlgebra {
                 try context.budget.spend(Work.lookup + member.count)
                 guard seen.insert(member).inserted else { return true }
                 try context.budget.spend(Work.edit)
-                try context.budget.hold(element: member)
+                try context.budget.holdForCommand(element: member)
                 members.append(member)
                 return true
             }
@@ -69,7 +69,7 @@ enum SetAlgebra {
         var common: [Bytes] = []
         try smallest.forEach { member in
             guard try sets[1...].allSatisfy({ try $0.contains(member) }) else { return true }
-            try context.budget.hold(element: member)
+            try context.budget.holdForCommand(element: member)
             common.append(member)
             return common.count != limit
         }
@@ -77,14 +77,14 @@ enum SetAlgebra {
     }
 
     private static func intersectionCount(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        let keyCount = try arguments[1].count(atLeast: 1, or: CommandError("numkeys should be greater than 0"))
+        let keyCount = try arguments[1].parseCount(atLeast: 1, or: CommandError("numkeys should be greater than 0"))
         guard keyCount <= arguments.count - 2 else {
             throw CommandError("Number of keys can't be greater than number of args")
         }
         var (rest, limit) = (arguments[(2 + keyCount)...], 0)
         while let option = rest.popFirst() {
             guard option.keyword == "limit", let value = rest.popFirst() else { throw CommandError.syntax }
-            limit = try value.count(atLeast: 0, or: CommandError("LIMIT can't be negative"))
+            limit = try value.parseCount(atLeast: 0, or: CommandError("LIMIT can't be negative"))
         }
         return .count(try intersection(arguments[2..<2 + keyCount], context, limit: limit == 0 ? .max : limit).count)
     }

@@ -12,12 +12,12 @@ enum SortPattern {
             self = pattern == [UInt8(ascii: "#")] ? .element : .constant
             return
         }
-        let rest = pattern[(star + 1)...]
+        let afterStar = pattern[(star + 1)...]
         // An arrow at the very end is part of the key.
-        let arrow = rest.indices.dropLast(2).first { rest[$0...].starts(with: "->".utf8) }
+        let arrow = afterStar.indices.dropLast(2).first { afterStar[$0...].starts(with: "->".utf8) }
         self = .key(
-            prefix: Array(pattern[..<star]), suffix: Array(rest[..<(arrow ?? rest.endIndex)]),
-            field: arrow.map { Array(rest[($0 + 2)...]) })
+            prefix: Array(pattern[..<star]), suffix: Array(afterStar[..<(arrow ?? afterStar.endIndex)]),
+            field: arrow.map { Array(afterStar[($0 + 2)...]) })
     }
 
     var readsKeys: Bool { if case .key = self { true } else { false } }
@@ -27,7 +27,7 @@ enum SortPattern {
 /// read does not bound these lookups, because a list may repeat an element.
 struct SortLookup {
     private let context: CommandContext
-    private var bytes = 0
+    private var lookedUpBytes = 0
 
     init(_ context: CommandContext) { self.context = context }
 
@@ -43,21 +43,21 @@ struct SortLookup {
             guard keyLength <= CommandLimits.keyBytes else { return nil }
             let key = prefix + element + suffix
             let entry = try context.get(key)
-            try spend(keyLength + (field?.count ?? 0) + (entry?.payload.count ?? 0))
+            try chargeBytes(keyLength + (field?.count ?? 0) + (entry?.payload.count ?? 0))
             guard let entry, entry.type == (field == nil ? .string : .hash) else { return nil }
             guard let field else { return entry.payload }
-            let value = try context.budget.releasing { [context] in
+            let value = try context.budget.withTemporaryMemory { [context] in
                 try TreeCollection(key, entry: entry, context).tree().get(field)
             }
-            try spend(value?.count ?? 0)
-            try context.budget.hold(Footprint.of(value ?? []))
+            try chargeBytes(value?.count ?? 0)
+            try context.budget.holdForCommand(Footprint.of(value ?? []))
             return value
         }
     }
 
-    private mutating func spend(_ count: Int) throws {
-        bytes += count
-        guard bytes <= context.limits.readBytes else {
+    private mutating func chargeBytes(_ count: Int) throws {
+        lookedUpBytes += count
+        guard lookedUpBytes <= context.limits.readBytes else {
             throw CommandAbort.overLimit("looks up more than \(context.limits.readBytes) bytes")
         }
     }

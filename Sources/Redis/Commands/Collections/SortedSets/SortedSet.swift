@@ -62,7 +62,7 @@ final class SortedSet {
     func elements(in ranks: Range<Int>, by order: Order) throws -> [ScoredMember] {
         var elements: [ScoredMember] = []
         try forEach(in: ranks, by: order) { element in
-            try keyspace.budget.hold(element: element.member)
+            try keyspace.budget.holdForCommand(element: element.member)
             elements.append(element)
             return true
         }
@@ -79,9 +79,9 @@ final class SortedSet {
         }
     }
 
-    /// Returns random elements. `Tree.randomItems` defines the meaning of `wanted`.
-    func randomElements(_ wanted: Int64) throws -> [ScoredMember] {
-        try tree(.member).randomItems(wanted).map { try element($0, of: .member) }
+    /// Returns random elements. `Tree.randomItems` defines the meaning of `requestedCount`.
+    func randomElements(_ requestedCount: Int64) throws -> [ScoredMember] {
+        try tree(.member).randomItems(requestedCount).map { try element($0, of: .member) }
     }
 
     /// Runs one call of ZSCAN. It iterates in member order, because a member whose score changes must not be missed.

@@ -2,7 +2,9 @@
 /// score 1.
 enum SortedSetAlgebra {
     static let commands =
-        Operation.allCases.flatMap(forms) + [Command("zintercard", -3, .long, keys: .counted(at: 1), intersectionCount)]
+        Operation.allCases.flatMap(commandPair) + [
+            Command("zintercard", -3, .longRunning, keys: .counted(at: 1), intersectionCount)
+        ]
 
     private enum Operation: String, CaseIterable {
         case difference = "zdiff"
@@ -116,7 +118,7 @@ enum SortedSetAlgebra {
                     aggregate = named
                 case "withscores" where output == .reply: withScores = true
                 case "limit" where output == .count && !rest.isEmpty:
-                    limit = try rest.removeFirst().count(atLeast: 0, or: CommandError("LIMIT can't be negative"))
+                    limit = try rest.removeFirst().parseCount(atLeast: 0, or: CommandError("LIMIT can't be negative"))
                 default: throw CommandError.syntax
                 }
             }
@@ -139,11 +141,11 @@ enum SortedSetAlgebra {
             try first.forEach { candidate in
                 var element = candidate
                 for input in others {
-                    try visit(element.member)
+                    try chargeVisit(element.member)
                     guard let score = try input.score(of: element.member) else { return true }
                     element.score = aggregate.combine(element.score, score)
                 }
-                try budget.hold(element: element.member)
+                try budget.holdForCommand(element: element.member)
                 common.append(element)
                 return common.count != limit
             }
@@ -154,12 +156,12 @@ enum SortedSetAlgebra {
             var (indices, elements): ([Bytes: Int], [ScoredMember]) = ([:], [])
             for input in inputs {
                 try input.forEach { element in
-                    try visit(element.member)
+                    try chargeVisit(element.member)
                     if let index = indices[element.member] {
                         elements[index].score = aggregate.combine(elements[index].score, element.score)
                     } else {
                         try budget.spend(2 * Work.edit)
-                        try budget.hold(element: element.member)
+                        try budget.holdForCommand(element: element.member)
                         indices[element.member] = elements.count
                         elements.append(element)
                     }
@@ -172,7 +174,7 @@ enum SortedSetAlgebra {
         private mutating func difference() throws -> [ScoredMember] {
             var elements: [ScoredMember] = []
             try inputs[0].forEach { [budget] element in
-                try budget.hold(element: element.member)
+                try budget.holdForCommand(element: element.member)
                 elements.append(element)
                 return true
             }
@@ -181,23 +183,23 @@ enum SortedSetAlgebra {
             for input in inputs[1...] {
                 guard input.count <= elements.count else {
                     for element in elements {
-                        try visit(element.member)
+                        try chargeVisit(element.member)
                         if try input.score(of: element.member) != nil, excluded.insert(element.member).inserted {
-                            try budget.hold(Footprint.slots)
+                            try budget.holdForCommand(Footprint.slots)
                         }
                     }
                     continue
                 }
                 try input.forEach { element in
-                    try visit(element.member)
-                    if excluded.insert(element.member).inserted { try budget.hold(element: element.member) }
+                    try chargeVisit(element.member)
+                    if excluded.insert(element.member).inserted { try budget.holdForCommand(element: element.member) }
                     return true
                 }
             }
             return elements.filter { !excluded.contains($0.member) }
         }
 
-        private mutating func visit(_ member: Bytes) throws {
+        private mutating func chargeVisit(_ member: Bytes) throws {
             try budget.spend(Work.lookup + member.count)
             visitedBytes += member.count + ScoreCoding.length
             guard visitedBytes <= maximumBytes else {
@@ -207,13 +209,15 @@ enum SortedSetAlgebra {
     }
 
     /// Returns the operation's two commands: one replies with the result, and the other stores it.
-    private static func forms(of operation: Operation) -> [Command] {
+    private static func commandPair(of operation: Operation) -> [Command] {
         [
-            Command(operation.rawValue, -3, .long, keys: .counted(at: 1)) { arguments, context in
+            Command(operation.rawValue, -3, .longRunning, keys: .counted(at: 1)) { arguments, context in
                 var query = try Query(arguments, operation, .reply, context)
                 return try query.run(operation).reply(withScores: query.withScores)
             },
-            Command(operation.rawValue + "store", -4, [.write, .long], keys: .counted(at: 2, hasDestination: true)) {
+            Command(
+                operation.rawValue + "store", -4, [.write, .longRunning], keys: .counted(at: 2, hasDestination: true)
+            ) {
                 arguments, context in
                 var query = try Query(arguments, operation, .store, context)
                 let elements = try query.run(operation)

@@ -19,14 +19,14 @@ enum SortedSetPops {
     }
 
     /// The arguments of ZMPOP and BZMPOP.
-    private struct MultiPop {
+    private struct MultiPopArguments {
         let keys: [Bytes]
         let end: End
         let count: Int
 
         /// Parses the arguments, starting with `numkeys` at the index `position`.
         init(_ arguments: [Bytes], from position: Int) throws {
-            let keyCount = try arguments[position].count(
+            let keyCount = try arguments[position].parseCount(
                 atLeast: 1, or: CommandError("numkeys should be greater than 0"))
             keys = Array(arguments[(position + 1)...].prefix(keyCount))
             var rest = arguments[(position + 1)...].dropFirst(keys.count)
@@ -34,7 +34,8 @@ enum SortedSetPops {
             self.end = end
             if rest.count >= 2, rest.first?.keyword == "count" {
                 rest.removeFirst()
-                count = try rest.removeFirst().count(atLeast: 1, or: CommandError("count should be greater than 0"))
+                count = try rest.removeFirst().parseCount(
+                    atLeast: 1, or: CommandError("count should be greater than 0"))
             } else {
                 count = 1
             }
@@ -42,12 +43,12 @@ enum SortedSetPops {
         }
 
         func run(on key: Bytes, _ context: CommandContext) throws -> Reply {
-            let elements = try take(count, from: key, at: end, context)
+            let elements = try popAndSave(count, from: key, at: end, context)
             return .array([.bulk(key), .array(elements.map { .array($0.replies) })])
         }
     }
 
-    private static func take(_ count: Int, from key: Bytes, at end: End, _ context: CommandContext) throws
+    private static func popAndSave(_ count: Int, from key: Bytes, at end: End, _ context: CommandContext) throws
         -> [ScoredMember]
     {
         let set = try SortedSet(key, context)
@@ -61,29 +62,29 @@ enum SortedSetPops {
 
     private static func pop(_ arguments: [Bytes], _ context: CommandContext, _ end: End) throws -> Reply {
         guard arguments.count <= 3 else { throw CommandError.syntax }
-        let count = arguments.count == 3 ? try arguments[2].count(atLeast: 0, or: .notPositive) : nil
-        let items = try take(count ?? 1, from: arguments[1], at: end, context).flatMap(\.replies)
+        let count = arguments.count == 3 ? try arguments[2].parseCount(atLeast: 0, or: .notPositive) : nil
+        let items = try popAndSave(count ?? 1, from: arguments[1], at: end, context).flatMap(\.replies)
         return count == nil ? .array(items) : .pairs(items)
     }
 
     private static func multiPop(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        let pop = try MultiPop(arguments, from: 1)
+        let pop = try MultiPopArguments(arguments, from: 1)
         guard let key = try pop.keys.first(where: { try context.get($0, as: .zset) != nil }) else { return .nullArray }
         return try pop.run(on: key, context)
     }
 
     private static func blockingPop(_ arguments: [Bytes], _ context: CommandContext, _ end: End) throws -> Reply {
-        let timeout = try context.timeout(seconds: arguments[arguments.count - 1])
+        let timeout = try context.parseTimeout(seconds: arguments[arguments.count - 1])
         let keys = Array(arguments.dropFirst().dropLast())
         guard let key = try keys.first(where: { try context.isReady($0, as: .zset) }) else {
             return context.wait(for: keys, type: .zset, timeout: timeout, otherwise: .nullArray)
         }
-        return .array([.bulk(key)] + (try take(1, from: key, at: end, context)).flatMap(\.replies))
+        return .array([.bulk(key)] + (try popAndSave(1, from: key, at: end, context)).flatMap(\.replies))
     }
 
     private static func blockingMultiPop(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        let pop = try MultiPop(arguments, from: 2)
-        let timeout = try context.timeout(seconds: arguments[1])
+        let pop = try MultiPopArguments(arguments, from: 2)
+        let timeout = try context.parseTimeout(seconds: arguments[1])
         guard let key = try pop.keys.first(where: { try context.isReady($0, as: .zset) }) else {
             return context.wait(for: pop.keys, type: .zset, timeout: timeout, otherwise: .nullArray)
         }

@@ -3,21 +3,21 @@ enum SortedSetRanges {
     static let commands = [
         Command("zcount", 4, keys: .one) { try count($0, $1, .score) },
         Command("zlexcount", 4, keys: .one) { try count($0, $1, .lex) },
-        Command("zrange", -4, keys: .one) { try read($0, $1, form: nil) },
-        Command("zrangebylex", -4, keys: .one) { try read($0, $1, form: (.lex, false)) },
-        Command("zrangebyscore", -4, keys: .one) { try read($0, $1, form: (.score, false)) },
+        Command("zrange", -4, keys: .one) { try read($0, $1, implied: nil) },
+        Command("zrangebylex", -4, keys: .one) { try read($0, $1, implied: (.lex, false)) },
+        Command("zrangebyscore", -4, keys: .one) { try read($0, $1, implied: (.score, false)) },
         Command("zrangestore", -5, .write, keys: .two, store),
         Command("zremrangebylex", 4, .removal, keys: .one) { try remove($0, $1, .lex) },
         Command("zremrangebyrank", 4, .removal, keys: .one) { try remove($0, $1, .rank) },
         Command("zremrangebyscore", 4, .removal, keys: .one) { try remove($0, $1, .score) },
-        Command("zrevrange", -4, keys: .one) { try read($0, $1, form: (.rank, true)) },
-        Command("zrevrangebylex", -4, keys: .one) { try read($0, $1, form: (.lex, true)) },
-        Command("zrevrangebyscore", -4, keys: .one) { try read($0, $1, form: (.score, true)) },
+        Command("zrevrange", -4, keys: .one) { try read($0, $1, implied: (.rank, true)) },
+        Command("zrevrangebylex", -4, keys: .one) { try read($0, $1, implied: (.lex, true)) },
+        Command("zrevrangebyscore", -4, keys: .one) { try read($0, $1, implied: (.score, true)) },
     ]
 
     /// The range's kind and direction. Older commands such as ZREVRANGEBYSCORE imply them by their name, whereas ZRANGE
     /// takes them as options.
-    private typealias Form = (kind: SortedSetRange.Kind, isReversed: Bool)
+    private typealias ImpliedOptions = (kind: SortedSetRange.Kind, isReversed: Bool)
 
     private struct Query {
         private let range: SortedSetRange
@@ -27,15 +27,17 @@ enum SortedSetRanges {
         private var limit: Int64 = -1
         private var withScores = false
 
-        init(_ first: Bytes, _ second: Bytes, options: ArraySlice<Bytes>, form: Form?, isStore: Bool) throws {
-            var (kind, rest) = (form?.kind, options)
-            isReversed = form?.isReversed ?? false
+        init(_ first: Bytes, _ second: Bytes, options: ArraySlice<Bytes>, implied: ImpliedOptions?, isStore: Bool)
+            throws
+        {
+            var (kind, rest) = (implied?.kind, options)
+            isReversed = implied?.isReversed ?? false
             while let option = rest.popFirst() {
                 switch option.keyword {
                 case "withscores" where !isStore: withScores = true
                 case "limit" where rest.count >= 2:
                     (offset, limit) = (try rest.removeFirst().integer(), try rest.removeFirst().integer())
-                case "rev" where form == nil && !isReversed: isReversed = true
+                case "rev" where implied == nil && !isReversed: isReversed = true
                 case "byscore" where kind == nil: kind = .score
                 case "bylex" where kind == nil: kind = .lex
                 default: throw CommandError.syntax
@@ -83,13 +85,14 @@ enum SortedSetRanges {
         }
     }
 
-    private static func read(_ arguments: [Bytes], _ context: CommandContext, form: Form?) throws -> Reply {
-        let query = try Query(arguments[2], arguments[3], options: arguments[4...], form: form, isStore: false)
+    private static func read(_ arguments: [Bytes], _ context: CommandContext, implied: ImpliedOptions?) throws -> Reply
+    {
+        let query = try Query(arguments[2], arguments[3], options: arguments[4...], implied: implied, isStore: false)
         return try query.reply(from: SortedSet(arguments[1], context), context)
     }
 
     private static func store(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        let query = try Query(arguments[3], arguments[4], options: arguments[5...], form: nil, isStore: true)
+        let query = try Query(arguments[3], arguments[4], options: arguments[5...], implied: nil, isStore: true)
         let elements = try query.elements(of: SortedSet(arguments[2], context))
         try SortedSet.store(elements, at: arguments[1], event: "zrangestore", context)
         return .count(elements.count)

@@ -5,35 +5,37 @@ final class ConsumerGroup {
     struct Consumer {
         let name: Bytes
         let number: Int
+        /// When the consumer last tried to read or claim entries.
         var seenAt: UInt64
         /// When the consumer last received an entry; 0 for never.
         var activeAt: UInt64 = 0
     }
 
     /// A stream entry that was delivered to a consumer and is not acknowledged yet.
-    struct Pending {
+    struct PendingEntry {
         let id: StreamID
         /// The number of the consumer that owns the entry.
-        var owner: Int
+        var consumerNumber: Int
         var deliveredAt: UInt64
-        var deliveries: UInt64
+        var deliveryCount: UInt64
 
         func idleTime(now: UInt64) -> Int64 { Int64(clamping: now - min(deliveredAt, now)) }
     }
 
     /// The minimum time between updates of a consumer's `seenAt` by attempts that find no entries. It keeps polling
     /// from causing constant durable writes.
-    private static let seenInterval: UInt64 = 1_000
+    private static let seenUpdateIntervalMilliseconds: UInt64 = 1_000
 
     let stream: EntryStream
     let name: Bytes
     let number: Int
-    private(set) var lastID: StreamID = .min
+    private(set) var lastDeliveredID: StreamID = .min
+    /// The number of entries that the group has read, from which its lag is computed; `nil` if unknown.
     private(set) var entriesRead: Int64?
     private var consumerNames: [Int: Bytes] = [:]
 
-    private var items: GroupTree { stream.groupTree }
-    private var tree: Tree { items.tree }
+    private var groupTree: GroupTree { stream.groupTree }
+    private var tree: Tree { groupTree.tree }
 
     /// Opens an existing group. Returns `nil` if the stream has no such group.
     convenience init?(_ name: Bytes, of stream: EntryStream) throws {
@@ -41,12 +43,12 @@ final class ConsumerGroup {
         try self.init(name, stored: stored, of: stream)
     }
 
-    /// Creates a group, which is not stored until `move` is called.
+    /// Creates a group, which is not stored until `setPosition` is called.
     init(creating name: Bytes, of stream: EntryStream) throws {
         try stream.groupTree.tree.store.keyspace.checkLength(name.count)
         self.stream = stream
         self.name = name
-        number = stream.newNumber()
+        number = stream.allocateNumber()
     }
 
     private init(_ name: Bytes, stored: Bytes, of stream: EntryStream) throws {
@@ -56,7 +58,7 @@ final class ConsumerGroup {
         self.stream = stream
         self.name = name
         number = fields.number
-        lastID = fields.lastID
+        lastDeliveredID = fields.lastID
         entriesRead = fields.read == 0 ? nil : Int64(bitPattern: fields.read - 1)
     }
 
@@ -68,10 +70,12 @@ final class ConsumerGroup {
     }
 
     /// The ranks of the stream's entries that the group has not delivered.
-    func backlog() throws -> Range<Int> { try lastID.next.map { try stream.ranks(from: $0, through: .max) } ?? 0..<0 }
+    func undeliveredRanks() throws -> Range<Int> {
+        try lastDeliveredID.next.map { try stream.ranks(from: $0, through: .max) } ?? 0..<0
+    }
 
-    func move(to id: StreamID, entriesRead: Int64?) throws {
-        (lastID, self.entriesRead) = (id, entriesRead)
+    func setPosition(to id: StreamID, entriesRead: Int64?) throws {
+        (lastDeliveredID, self.entriesRead) = (id, entriesRead)
         var value: Bytes = []
         value.appendCount(number)
         value += id.stored
@@ -88,24 +92,24 @@ final class ConsumerGroup {
 
     // MARK: Consumers
 
-    func consumerCount() throws -> Int { try items.ranks(under: prefix(.consumer)).count }
+    func consumerCount() throws -> Int { try groupTree.ranks(under: prefix(.consumer)).count }
 
     func consumer(named name: Bytes) throws -> Consumer? {
-        try tree.get(prefix(.consumer) + name).map { try consumer(name, stored: $0) }
+        try tree.get(prefix(.consumer) + name).map { try decodeConsumer(name, stored: $0) }
     }
 
     /// The group's consumers, sorted by name.
     func consumers() throws -> [Consumer] {
         let prefix: Bytes = prefix(.consumer)
-        return try tree.items(in: items.ranks(under: prefix)).map {
-            try consumer(Array($0.key.dropFirst(prefix.count)), stored: $0.value)
+        return try tree.items(in: groupTree.ranks(under: prefix)).map {
+            try decodeConsumer(Array($0.key.dropFirst(prefix.count)), stored: $0.value)
         }
     }
 
     func name(ofConsumer number: Int) throws -> Bytes {
         if let name = consumerNames[number] { return name }
-        guard let name = try tree.get(prefix(.name, number)) else { throw tree.store.corrupt }
-        try tree.store.budget.hold(element: name)
+        guard let name = try tree.get(prefix(.consumerName, number)) else { throw tree.store.corruptionError }
+        try tree.store.budget.holdForCommand(element: name)
         consumerNames[number] = name
         return name
     }
@@ -114,8 +118,8 @@ final class ConsumerGroup {
     func findOrCreateConsumer(_ name: Bytes, _ context: CommandContext) throws -> Consumer {
         if let consumer = try consumer(named: name) { return consumer }
         try tree.store.keyspace.checkLength(name.count)
-        let consumer: Consumer = Consumer(name: name, number: stream.newNumber(), seenAt: context.now)
-        try put(prefix(.name, consumer.number), name)
+        let consumer: Consumer = Consumer(name: name, number: stream.allocateNumber(), seenAt: context.now)
+        try put(prefix(.consumerName, consumer.number), name)
         try store(consumer)
         context.notify(.stream, "xgroup-createconsumer", stream.key)
         return consumer
@@ -123,11 +127,12 @@ final class ConsumerGroup {
 
     /// Records that the consumer has tried to read or claim.
     /// - Parameter isActive: whether an entry became pending for the consumer.
-    func noteAttempt(of consumer: Consumer, isActive: Bool, now: UInt64) throws {
+    func recordAttempt(of consumer: Consumer, isActive: Bool, now: UInt64) throws {
         // Skip the periodic update on a full disk, where it would fail a command that otherwise writes nothing.
-        let isDue: Bool =
-            now - min(consumer.seenAt, now) >= Self.seenInterval && !tree.store.keyspace.isFullDiskMode
-        guard isActive || isDue || stream.isChanged else { return }
+        let isSeenUpdateDue: Bool =
+            now - min(consumer.seenAt, now) >= Self.seenUpdateIntervalMilliseconds
+            && !tree.store.keyspace.isFullDiskMode
+        guard isActive || isSeenUpdateDue || stream.isChanged else { return }
         var consumer: Consumer = consumer
         consumer.seenAt = now
         if isActive { consumer.activeAt = now }
@@ -139,13 +144,13 @@ final class ConsumerGroup {
         let owned: [TreeItem] = try tree.items(in: pendingRanks(of: consumer), .keys)
         for item in owned { try tree.remove(prefix(.pending) + id(in: item.key).stored) }
         try tree.removeInPlace(pendingRanks(of: consumer))
-        try tree.remove(prefix(.name, consumer.number))
+        try tree.remove(prefix(.consumerName, consumer.number))
         try tree.remove(prefix(.consumer) + consumer.name)
-        stream.noteChange()
+        stream.markChanged()
         return owned.count
     }
 
-    private func consumer(_ name: Bytes, stored: Bytes) throws -> Consumer {
+    private func decodeConsumer(_ name: Bytes, stored: Bytes) throws -> Consumer {
         try tree.store.decode(stored) {
             Consumer(name: name, number: try $0.count(), seenAt: try $0.varint(), activeAt: try $0.varint())
         }
@@ -166,26 +171,28 @@ final class ConsumerGroup {
     func pendingRanks(of consumer: Consumer? = nil, from lower: StreamID = .min, through upper: StreamID = .max) throws
         -> Range<Int>
     {
-        try items.ranks(
-            under: consumer.map { prefix(.owned, $0.number) } ?? prefix(.pending), from: lower, through: upper)
+        try groupTree.ranks(
+            under: consumer.map { prefix(.pendingByConsumer, $0.number) } ?? prefix(.pending), from: lower,
+            through: upper)
     }
 
     /// Visits pending entries until `body` returns false. `body` must not change the stream.
     /// - Parameter ranks: a subrange of a result of `pendingRanks`.
-    func forEachPending(in ranks: Range<Int>, _ body: (Pending) throws -> Bool) throws {
+    func forEachPending(in ranks: Range<Int>, _ body: (PendingEntry) throws -> Bool) throws {
         try tree.forEach(in: ranks) { item in
             let id: StreamID = try id(in: item.key)
             // Items in the per-consumer index have no value, so look up the entry in the group's pending items.
-            guard let entry = try item.value.isEmpty ? pending(id) : pending(id, stored: item.value) else {
-                throw tree.store.corrupt
+            guard let entry = try item.value.isEmpty ? pendingEntry(id) : decodePendingEntry(id, stored: item.value)
+            else {
+                throw tree.store.corruptionError
             }
             return try body(entry)
         }
     }
 
-    func pending(in ranks: Range<Int>) throws -> [Pending] {
-        try tree.store.budget.hold(ranks.count * 2 * MemoryLayout<Pending>.stride)
-        var found: [Pending] = []
+    func pendingEntries(in ranks: Range<Int>) throws -> [PendingEntry] {
+        try tree.store.budget.holdForCommand(ranks.count * 2 * MemoryLayout<PendingEntry>.stride)
+        var found: [PendingEntry] = []
         try forEachPending(in: ranks) {
             found.append($0)
             return true
@@ -193,34 +200,35 @@ final class ConsumerGroup {
         return found
     }
 
-    func pending(_ id: StreamID) throws -> Pending? {
-        try tree.get(prefix(.pending) + id.stored).map { try pending(id, stored: $0) }
+    func pendingEntry(_ id: StreamID) throws -> PendingEntry? {
+        try tree.get(prefix(.pending) + id.stored).map { try decodePendingEntry(id, stored: $0) }
     }
 
     /// Adds or updates a pending entry.
     /// - Parameter old: the current state of the same entry, if it is already pending.
-    func store(_ entry: Pending, replacing old: Pending?) throws {
+    func store(_ entry: PendingEntry, replacing old: PendingEntry?) throws {
         let id: Bytes = entry.id.stored
-        if old?.owner != entry.owner {
-            if let old { try tree.remove(prefix(.owned, old.owner) + id) }
-            try tree.add(prefix(.owned, entry.owner) + id)
+        if old?.consumerNumber != entry.consumerNumber {
+            if let old { try tree.remove(prefix(.pendingByConsumer, old.consumerNumber) + id) }
+            try tree.add(prefix(.pendingByConsumer, entry.consumerNumber) + id)
         }
         var value: Bytes = []
-        value.appendCount(entry.owner)
+        value.appendCount(entry.consumerNumber)
         value.appendVarint(entry.deliveredAt)
-        value.appendVarint(entry.deliveries)
+        value.appendVarint(entry.deliveryCount)
         try put(prefix(.pending) + id, value)
     }
 
-    func remove(_ entry: Pending) throws {
+    func remove(_ entry: PendingEntry) throws {
         try tree.remove(prefix(.pending) + entry.id.stored)
-        try tree.remove(prefix(.owned, entry.owner) + entry.id.stored)
-        stream.noteChange()
+        try tree.remove(prefix(.pendingByConsumer, entry.consumerNumber) + entry.id.stored)
+        stream.markChanged()
     }
 
-    private func pending(_ id: StreamID, stored: Bytes) throws -> Pending {
+    private func decodePendingEntry(_ id: StreamID, stored: Bytes) throws -> PendingEntry {
         try tree.store.decode(stored) {
-            Pending(id: id, owner: try $0.count(), deliveredAt: try $0.varint(), deliveries: try $0.varint())
+            PendingEntry(
+                id: id, consumerNumber: try $0.count(), deliveredAt: try $0.varint(), deliveryCount: try $0.varint())
         }
     }
 
@@ -236,7 +244,7 @@ final class ConsumerGroup {
 
     private func put(_ key: Bytes, _ value: Bytes) throws {
         try tree.upsert(key, value)
-        stream.noteChange()
+        stream.markChanged()
     }
 }
 

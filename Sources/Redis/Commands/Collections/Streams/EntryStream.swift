@@ -43,12 +43,12 @@ final class EntryStream {
             try exists
             ? collection.store.decode(collection.metadata) { try StreamMetadata(&$0, count: collection.count) }
             : StreamMetadata()
-        if keyspace.level >= ClusterLevel.consumerGroups { metadata.isExtended = true }
+        if keyspace.clusterLevel >= ClusterLevel.consumerGroups { metadata.isExtended = true }
     }
 
     private var tree: Tree { collection.tree() }
 
-    /// The stream's consumer groups. Call `noteChange` after changing them.
+    /// The stream's consumer groups. Call `markChanged` after changing them.
     var groupTree: GroupTree { GroupTree(tree: collection.tree(1)) }
     var count: Int { collection.count }
     var pageCount: Int { collection.store.pageCount }
@@ -144,9 +144,9 @@ final class EntryStream {
     }
 
     /// Allocates the number of a new group or consumer.
-    func newNumber() -> Int {
-        (metadata.lastNumber, isChanged) = (metadata.lastNumber + 1, true)
-        return metadata.lastNumber
+    func allocateNumber() -> Int {
+        (metadata.lastAllocatedNumber, isChanged) = (metadata.lastAllocatedNumber + 1, true)
+        return metadata.lastAllocatedNumber
     }
 
     /// Schedules the group's items for removal. Each `save` removes some of them, starting with the next call.
@@ -155,7 +155,7 @@ final class EntryStream {
         isChanged = true
     }
 
-    func noteChange() { isChanged = true }
+    func markChanged() { isChanged = true }
 
     /// Saves the stream only if it changed, so that a no-op does not abort transactions that watch the key.
     func save() throws {

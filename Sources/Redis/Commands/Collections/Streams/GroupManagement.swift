@@ -11,9 +11,10 @@ enum GroupManagement {
     ])
 
     private static func run(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        let name: String = try subcommands.name(in: arguments)
-        guard name != "help" else { return subcommands.help(arguments) }
-        let (mayCreate, entriesRead): (Bool, Int64?) = try options(arguments, allowsMakeStream: name == "create")
+        let subcommand: String = try subcommands.validatedName(in: arguments)
+        guard subcommand != "help" else { return subcommands.help(arguments) }
+        let (mayCreate, entriesRead): (Bool, Int64?) = try parseOptions(
+            arguments, allowsMakeStream: subcommand == "create")
         let stream: EntryStream = try EntryStream(withGroups: arguments[2], context)
         guard stream.exists || mayCreate else {
             throw CommandError(
@@ -21,19 +22,19 @@ enum GroupManagement {
                     + "MKSTREAM option to create an empty stream automatically.")
         }
         var reply: Reply = .ok
-        switch name {
+        switch subcommand {
         case "create":
             guard arguments.count <= 8 else { throw Subcommands.syntaxError(arguments) }
-            let id: StreamID = try position(arguments[4], in: stream)
+            let id: StreamID = try parseID(arguments[4], in: stream)
             guard try ConsumerGroup(arguments[3], of: stream) == nil else {
                 throw CommandError(code: "BUSYGROUP", "Consumer Group name already exists")
             }
-            try ConsumerGroup(creating: arguments[3], of: stream).move(to: id, entriesRead: entriesRead)
+            try ConsumerGroup(creating: arguments[3], of: stream).setPosition(to: id, entriesRead: entriesRead)
         case "setid":
             let group: ConsumerGroup = try .open(arguments[3], of: stream)
             guard arguments.count <= 7 else { throw Subcommands.syntaxError(arguments) }
-            let end: StreamID? = [Array("-".utf8): .min, Array("+".utf8): .max][arguments[4]]
-            try group.move(to: end ?? position(arguments[4], in: stream), entriesRead: entriesRead)
+            let boundaryID: StreamID? = [Array("-".utf8): .min, Array("+".utf8): .max][arguments[4]]
+            try group.setPosition(to: boundaryID ?? parseID(arguments[4], in: stream), entriesRead: entriesRead)
         case "destroy":
             let group: ConsumerGroup? = try ConsumerGroup(arguments[3], of: stream)
             try group?.destroy()
@@ -45,13 +46,13 @@ enum GroupManagement {
             let group: ConsumerGroup = try .open(arguments[3], of: stream)
             reply = .count(try group.consumer(named: arguments[4]).map(group.remove) ?? 0)
         }
-        let hasEvent: Bool = stream.isChanged && name != "createconsumer"
+        let hasEvent: Bool = stream.isChanged && subcommand != "createconsumer"
         try stream.save()
-        if hasEvent { context.notify(.stream, "xgroup-" + name, arguments[2]) }
+        if hasEvent { context.notify(.stream, "xgroup-" + subcommand, arguments[2]) }
         return reply
     }
 
-    private static func options(_ arguments: [Bytes], allowsMakeStream: Bool) throws -> (Bool, Int64?) {
+    private static func parseOptions(_ arguments: [Bytes], allowsMakeStream: Bool) throws -> (Bool, Int64?) {
         var (rest, mayCreate, entriesRead): (ArraySlice<Bytes>, Bool, Int64) = (arguments.dropFirst(5), false, -1)
         while let option = rest.popFirst()?.keyword {
             switch option {
@@ -65,7 +66,7 @@ enum GroupManagement {
         return (mayCreate, entriesRead < 0 ? nil : entriesRead)
     }
 
-    private static func position(_ argument: Bytes, in stream: EntryStream) throws -> StreamID {
+    private static func parseID(_ argument: Bytes, in stream: EntryStream) throws -> StreamID {
         argument == Array("$".utf8) ? stream.lastID : try StreamID(argument)
     }
 }

@@ -8,12 +8,12 @@ struct GroupTree {
         /// Maps a consumer's name to its number and times.
         case consumer = 0
         /// Maps a consumer's number to its name.
-        case name = 1
+        case consumerName = 1
         /// Maps an entry's ID to its consumer's number, delivery time and delivery count.
         case pending = 2
         /// The index of pending entries by consumer. The key is a consumer's number and an entry's ID. There is no
         /// value.
-        case owned = 3
+        case pendingByConsumer = 3
     }
 
     static let groupPrefix: Bytes = [0]
@@ -62,7 +62,7 @@ extension TreeStore {
         -> Value
     {
         var reader: ByteReader = ByteReader(bytes, offset: offset)
-        guard let value = try? body(&reader), reader.remaining == 0 else { throw corrupt }
+        guard let value = try? body(&reader), reader.remaining == 0 else { throw corruptionError }
         return value
     }
 }

@@ -10,7 +10,7 @@ enum PendingCommands {
         guard let group = try ConsumerGroup(arguments[2], of: stream) else { return .count(0) }
         var acknowledged: Int = 0
         for argument in arguments[3...] {
-            guard let entry = try group.pending(StreamID(argument)) else { continue }
+            guard let entry = try group.pendingEntry(StreamID(argument)) else { continue }
             try group.remove(entry)
             acknowledged += 1
         }
@@ -22,18 +22,19 @@ enum PendingCommands {
         let group: ConsumerGroup = try .open(arguments[2], at: arguments[1], context)
         let ranks: Range<Int> = try group.pendingRanks()
         guard !ranks.isEmpty else { return .array([.count(0), .null, .null, .nullArray]) }
-        let ends: [ConsumerGroup.Pending] = try group.pending(in: ranks.prefix(1)) + group.pending(in: ranks.suffix(1))
+        let firstAndLast: [ConsumerGroup.PendingEntry] =
+            try group.pendingEntries(in: ranks.prefix(1)) + group.pendingEntries(in: ranks.suffix(1))
         let owners: [Reply] = try group.consumers().compactMap { consumer in
             let count: Int = try group.pendingRanks(of: consumer).count
             return count == 0 ? nil : .array([.bulk(consumer.name), .text(String(count))])
         }
-        return .array([.count(ranks.count)] + ends.map { .bulk($0.id.text) } + [.array(owners)])
+        return .array([.count(ranks.count)] + firstAndLast.map { .bulk($0.id.text) } + [.array(owners)])
     }
 
     private static func list(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         guard 6...9 ~= arguments.count else { throw CommandError.syntax }
         let hasIdleTime: Bool = arguments[3].keyword == "idle"
-        let idleTime: Int64 = hasIdleTime ? try arguments[4].integer() : 0
+        let minimumIdleTime: Int64 = hasIdleTime ? try arguments[4].integer() : 0
         let rest: [Bytes] = Array(arguments[(hasIdleTime ? 5 : 3)...])
         guard rest.count >= 3 else { throw CommandError.syntax }
         let limit: Int64 = try rest[2].integer()
@@ -42,10 +43,10 @@ enum PendingCommands {
         let group: ConsumerGroup = try .open(arguments[2], at: arguments[1], context)
         let consumer: ConsumerGroup.Consumer? = rest.count > 3 ? try group.consumer(named: rest[3]) : nil
         guard limit > 0, consumer != nil || rest.count == 3 else { return .array([]) }
-        var found: [ConsumerGroup.Pending] = []
+        var found: [ConsumerGroup.PendingEntry] = []
         try group.forEachPending(in: group.pendingRanks(of: consumer, from: lower, through: upper)) { entry in
-            guard entry.idleTime(now: context.now) >= idleTime else { return true }
-            try context.budget.hold(2 * MemoryLayout<ConsumerGroup.Pending>.stride)
+            guard entry.idleTime(now: context.now) >= minimumIdleTime else { return true }
+            try context.budget.holdForCommand(2 * MemoryLayout<ConsumerGroup.PendingEntry>.stride)
             found.append(entry)
             return found.count < limit
         }
@@ -54,8 +55,8 @@ enum PendingCommands {
             try context.budget.spend(Work.edit)
             try reply.append(
                 .array([
-                    .bulk(entry.id.text), .bulk(try group.name(ofConsumer: entry.owner)),
-                    .integer(entry.idleTime(now: context.now)), .integer(Int64(bitPattern: entry.deliveries)),
+                    .bulk(entry.id.text), .bulk(try group.name(ofConsumer: entry.consumerNumber)),
+                    .integer(entry.idleTime(now: context.now)), .integer(Int64(bitPattern: entry.deliveryCount)),
                 ]))
         }
         return reply.reply

@@ -2,7 +2,7 @@
 struct StreamID: Comparable {
     static let min = StreamID(milliseconds: 0, sequence: 0)
     static let max = StreamID(milliseconds: .max, sequence: .max)
-    static let invalid = CommandError("Invalid stream ID specified as stream command argument")
+    static let invalidIDError = CommandError("Invalid stream ID specified as stream command argument")
 
     var milliseconds: UInt64
     var sequence: UInt64
@@ -44,10 +44,10 @@ extension StreamID {
 
     /// Parses `MILLISECONDS` or `MILLISECONDS-SEQUENCE`.
     init(_ argument: Bytes, defaultSequence: UInt64 = 0) throws {
-        guard argument.count <= 127 else { throw Self.invalid }
+        guard argument.count <= 127 else { throw Self.invalidIDError }
         let parts = argument.split(separator: UInt8(ascii: "-"), maxSplits: 1, omittingEmptySubsequences: false)
         let numbers = try parts.map { part in
-            guard let number = UInt64(Array(part.drop { $0 == 0x20 }).text) else { throw Self.invalid }
+            guard let number = UInt64(Array(part.drop { $0 == 0x20 }).text) else { throw Self.invalidIDError }
             return number
         }
         self.init(milliseconds: numbers[0], sequence: numbers.count == 2 ? numbers[1] : defaultSequence)

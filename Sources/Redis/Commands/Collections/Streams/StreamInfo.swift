@@ -14,13 +14,13 @@ struct StreamInfo {
     private let context: CommandContext
 
     private static func run(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        let name: String = try subcommands.name(in: arguments)
+        let name: String = try subcommands.validatedName(in: arguments)
         guard name != "help" else { return subcommands.help(arguments) }
         let stream: EntryStream = try EntryStream(arguments[2], context)
         guard stream.exists else { throw CommandError.noSuchKey }
         let info: StreamInfo = StreamInfo(stream: stream, progress: try StreamProgress(stream), context: context)
         switch (name, arguments.dropFirst(3).map(\.keyword)) {
-        case ("groups", _): return try info.list(ConsumerGroup.all(of: stream), info.summary)
+        case ("groups", _): return try info.arrayReply(ConsumerGroup.all(of: stream), info.summary)
         case ("consumers", _): return try info.consumers(of: .open(arguments[3], of: stream))
         case (_, []): return try info.summary()
         case (_, ["full"]): return try info.details(limit: defaultLimit)
@@ -33,7 +33,7 @@ struct StreamInfo {
 
     /// The fields that report the stream's counters. The `radix-tree-` fields report page counts, because streams are
     /// B-trees here.
-    private var counters: Fields {
+    private var counterFields: Fields {
         [
             ("length", .count(stream.count)), ("radix-tree-keys", .count(stream.pageCount)),
             ("radix-tree-nodes", .count(stream.pageCount + 1)), ("last-generated-id", .bulk(stream.lastID.text)),
@@ -45,18 +45,18 @@ struct StreamInfo {
 
     /// Returns the fields that describe a group's progress. The lag is exact, because the tree counts the entries.
     /// Redis only estimates it from counters, which become inaccurate when entries are deleted.
-    private func position(of group: ConsumerGroup) throws -> Fields {
+    private func progressFields(of group: ConsumerGroup) throws -> Fields {
         [
-            ("last-delivered-id", .bulk(group.lastID.text)),
+            ("last-delivered-id", .bulk(group.lastDeliveredID.text)),
             ("entries-read", group.entriesRead.map(Reply.integer) ?? .null),
-            ("lag", .count(try group.backlog().count)),
+            ("lag", .count(try group.undeliveredRanks().count)),
         ]
     }
 
     private func summary() throws -> Reply {
         let entry: (Int) throws -> Reply = { try stream.count == 0 ? .null : stream.entry(stream.id(at: $0)) ?? .null }
-        return Self.map(
-            counters + [
+        return Self.mapReply(
+            counterFields + [
                 ("groups", .count(try stream.groupTree.ranks(under: GroupTree.groupPrefix).count)),
                 ("first-entry", try entry(0)), ("last-entry", try entry(stream.count - 1)),
             ])
@@ -67,16 +67,16 @@ struct StreamInfo {
             ("name", .bulk(group.name)), ("consumers", .count(try group.consumerCount())),
             ("pending", .count(try group.pendingRanks().count)),
         ]
-        return Self.map(try counts + position(of: group))
+        return Self.mapReply(try counts + progressFields(of: group))
     }
 
     private func consumers(of group: ConsumerGroup) throws -> Reply {
-        let since: (UInt64) -> Reply = { .integer(Int64(clamping: context.now - min($0, context.now))) }
-        return try list(group.consumers()) { consumer in
-            Self.map([
+        let millisecondsSince: (UInt64) -> Reply = { .integer(Int64(clamping: context.now - min($0, context.now))) }
+        return try arrayReply(group.consumers()) { consumer in
+            Self.mapReply([
                 ("name", .bulk(consumer.name)), ("pending", .count(try group.pendingRanks(of: consumer).count)),
-                ("idle", since(consumer.seenAt)),
-                ("inactive", consumer.activeAt == 0 ? .integer(-1) : since(consumer.activeAt)),
+                ("idle", millisecondsSince(consumer.seenAt)),
+                ("inactive", consumer.activeAt == 0 ? .integer(-1) : millisecondsSince(consumer.activeAt)),
             ])
         }
     }
@@ -84,32 +84,36 @@ struct StreamInfo {
     /// The reply to XINFO STREAM FULL.
     /// - Parameter limit: the maximum length of the list of entries, and of each list of pending entries.
     private func details(limit: Int) throws -> Reply {
-        let groups: Reply = try list(ConsumerGroup.all(of: stream)) { group in
-            let consumers: Reply = try list(group.consumers()) { consumer in
+        let groups: Reply = try arrayReply(ConsumerGroup.all(of: stream)) { group in
+            let consumers: Reply = try arrayReply(group.consumers()) { consumer in
                 let times: Fields = [
                     ("name", .bulk(consumer.name)), ("seen-time", .integer(Int64(clamping: consumer.seenAt))),
                     ("active-time", .integer(consumer.activeAt == 0 ? -1 : Int64(clamping: consumer.activeAt))),
                 ]
-                return Self.map(try times + pending(in: group, of: consumer, limit: limit))
+                return Self.mapReply(try times + pendingFields(in: group, of: consumer, limit: limit))
             }
-            let start: Fields = try [("name", .bulk(group.name))] + position(of: group)
-            return Self.map(try start + pending(in: group, of: nil, limit: limit) + [("consumers", consumers)])
+            let groupFields: Fields = try [("name", .bulk(group.name))] + progressFields(of: group)
+            return Self.mapReply(
+                try groupFields + pendingFields(in: group, of: nil, limit: limit) + [("consumers", consumers)])
         }
-        return Self.map(counters + [("entries", try stream.reply(in: 0..<limit, context)), ("groups", groups)])
+        return Self.mapReply(
+            counterFields + [("entries", try stream.reply(in: 0..<limit, context)), ("groups", groups)])
     }
 
-    private func pending(in group: ConsumerGroup, of consumer: ConsumerGroup.Consumer?, limit: Int) throws -> Fields {
+    private func pendingFields(in group: ConsumerGroup, of consumer: ConsumerGroup.Consumer?, limit: Int) throws
+        -> Fields
+    {
         let ranks: Range<Int> = try group.pendingRanks(of: consumer)
-        let entries: Reply = try list(group.pending(in: ranks.prefix(limit))) { entry in
+        let entries: Reply = try arrayReply(group.pendingEntries(in: ranks.prefix(limit))) { entry in
             var row: [Reply] = [.bulk(entry.id.text)]
-            if consumer == nil { row.append(.bulk(try group.name(ofConsumer: entry.owner))) }
-            row += [.integer(Int64(clamping: entry.deliveredAt)), .integer(Int64(bitPattern: entry.deliveries))]
+            if consumer == nil { row.append(.bulk(try group.name(ofConsumer: entry.consumerNumber))) }
+            row += [.integer(Int64(clamping: entry.deliveredAt)), .integer(Int64(bitPattern: entry.deliveryCount))]
             return .array(row)
         }
         return [("pel-count", .count(ranks.count)), ("pending", entries)]
     }
 
-    private func list<Item>(_ items: [Item], _ describe: (Item) throws -> Reply) throws -> Reply {
+    private func arrayReply<Item>(_ items: [Item], _ describe: (Item) throws -> Reply) throws -> Reply {
         var reply: AggregateReply = try AggregateReply(.array, count: items.count, context)
         for item in items {
             try context.budget.spend(4 * Work.edit)
@@ -118,5 +122,5 @@ struct StreamInfo {
         return reply.reply
     }
 
-    private static func map(_ fields: Fields) -> Reply { .map(fields.flatMap { [.text($0.name), $0.value] }) }
+    private static func mapReply(_ fields: Fields) -> Reply { .map(fields.flatMap { [.text($0.name), $0.value] }) }
 }

@@ -8,7 +8,8 @@ extension ClusterLevel {
 /// A stream's last ID and counters. They are stored in the stream's main record (its head), outside its trees.
 ///
 /// At cluster level 8, the stored form is only the last ID. The extended form continues with the largest deleted ID,
-/// the number of added entries, `lastNumber`, and the list of destroyed groups (varints). Both formats are permanent.
+/// the number of added entries, `lastAllocatedNumber`, and the list of destroyed groups (varints). Both formats are
+/// permanent.
 struct StreamMetadata {
     /// The last generated ID. It is kept when its entry is removed, so that IDs never repeat.
     var lastID: StreamID = .min
@@ -17,7 +18,7 @@ struct StreamMetadata {
     /// The number of entries ever added. XSETID can set any value, so arithmetic on this counter must wrap.
     var entriesAdded: Int64 = 0
     /// The last number assigned to a group or consumer. Numbers start at 1, and are not reused.
-    var lastNumber: Int = 0
+    var lastAllocatedNumber: Int = 0
     /// The numbers of destroyed groups whose items have not all been removed yet.
     var destroyedGroups: [Int] = []
     var isExtended: Bool = false
@@ -27,7 +28,7 @@ struct StreamMetadata {
         guard isExtended else { return bytes }
         bytes += maxDeletedID.stored
         bytes.appendVarint(UInt64(bitPattern: entriesAdded))
-        bytes.appendCount(lastNumber)
+        bytes.appendCount(lastAllocatedNumber)
         bytes.appendCount(destroyedGroups.count)
         for number in destroyedGroups { bytes.appendCount(number) }
         return bytes
@@ -43,7 +44,7 @@ extension StreamMetadata {
         guard isExtended else { return }
         maxDeletedID = try StreamID(&reader)
         entriesAdded = Int64(bitPattern: try reader.varint())
-        lastNumber = try reader.count()
+        lastAllocatedNumber = try reader.count()
         destroyedGroups = try reader.list { try $0.count() }
     }
 }

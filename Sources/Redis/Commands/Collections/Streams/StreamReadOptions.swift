@@ -4,13 +4,13 @@ struct StreamReadOptions {
     /// The BLOCK timeout in milliseconds; `nil` without BLOCK.
     private(set) var timeout: UInt64?
     /// The indices of the keys in the arguments. The keys are followed by one ID for each key.
-    private(set) var keys: Range<Int> = 0..<0
-    private(set) var names: (group: Bytes, consumer: Bytes)?
+    private(set) var keyIndices: Range<Int> = 0..<0
+    private(set) var groupAndConsumer: (group: Bytes, consumer: Bytes)?
     private(set) var needsAcknowledgement: Bool = true
 
     init(_ arguments: [Bytes], allowsGroup: Bool, now: UInt64) throws {
         var rest: ArraySlice<Bytes> = arguments[1...]
-        while keys.isEmpty {
+        while keyIndices.isEmpty {
             switch rest.popFirst()?.keyword {
             case "count" where !rest.isEmpty:
                 let count: Int64 = try rest.removeFirst().integer()
@@ -27,12 +27,12 @@ struct StreamReadOptions {
                     throw CommandError(
                         "Unbalanced \(name) list of streams: for each stream key an ID or '\(id)' must be specified.")
                 }
-                keys = rest.startIndex..<rest.startIndex + rest.count / 2
+                keyIndices = rest.startIndex..<rest.startIndex + rest.count / 2
             case "group" where rest.count >= 2:
-                guard allowsGroup else { throw Self.groupOption("GROUP") }
-                names = (rest.removeFirst(), rest.removeFirst())
+                guard allowsGroup else { throw Self.groupOnlyOptionError("GROUP") }
+                groupAndConsumer = (rest.removeFirst(), rest.removeFirst())
             case "noack":
-                guard allowsGroup else { throw Self.groupOption("NOACK") }
+                guard allowsGroup else { throw Self.groupOnlyOptionError("NOACK") }
                 needsAcknowledgement = false
             default: throw CommandError.syntax
             }
@@ -40,12 +40,12 @@ struct StreamReadOptions {
     }
 
     /// Builds the command's reply.
-    /// - Parameter found: for each stream, its key and its entries.
-    static func reply(_ found: [[Reply]], _ context: CommandContext) -> Reply {
-        context.version == .resp3 ? .map(found.flatMap { $0 }) : .array(found.map(Reply.array))
+    /// - Parameter streamReplies: for each stream, its key and its entries.
+    static func reply(_ streamReplies: [[Reply]], _ context: CommandContext) -> Reply {
+        context.version == .resp3 ? .map(streamReplies.flatMap { $0 }) : .array(streamReplies.map(Reply.array))
     }
 
-    private static func groupOption(_ name: String) -> CommandError {
+    private static func groupOnlyOptionError(_ name: String) -> CommandError {
         CommandError("The \(name) option is only supported by XREADGROUP. You called XREAD instead.")
     }
 }

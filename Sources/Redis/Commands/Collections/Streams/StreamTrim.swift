@@ -23,7 +23,7 @@ struct StreamTrim {
         }
         rest.removeFirst()
         guard option != "limit" else {
-            limit = try Self.count(rest.removeFirst(), of: "LIMIT")
+            limit = try Self.parseCount(rest.removeFirst(), of: "LIMIT")
             return true
         }
         guard threshold == nil else {
@@ -34,7 +34,7 @@ struct StreamTrim {
         }
         let value = rest.removeFirst()
         threshold =
-            try option == "maxlen" ? .maximumLength(Self.count(value, of: "MAXLEN")) : .minimumID(StreamID(value))
+            try option == "maxlen" ? .maximumLength(Self.parseCount(value, of: "MAXLEN")) : .minimumID(StreamID(value))
         return true
     }
 
@@ -61,14 +61,14 @@ struct StreamTrim {
             case .minimumID(let id): try stream.count(below: id)
             case nil: 0
             }
-        let removed = isApproximate ? try wholeBlocks(within: excess, of: stream) : excess
+        let removed = isApproximate ? try approximateTrimCount(within: excess, of: stream) : excess
         try stream.removeOldest(removed)
         return removed
     }
 
     /// Returns how many entries an approximate trim removes: as many complete blocks as fit in the first `excess`
     /// entries and the limits.
-    private func wholeBlocks(within excess: Int, of stream: EntryStream) throws -> Int {
+    private func approximateTrimCount(within excess: Int, of stream: EntryStream) throws -> Int {
         let limit = limit == 0 ? .max : limit ?? Self.approximateLimit.entries
         var (complete, seen) = ((entries: 0, bytes: 0), (entries: 0, bytes: 0))
         try stream.forEachSize(in: 0..<min(excess, limit)) { size in
@@ -82,7 +82,7 @@ struct StreamTrim {
         return complete.entries
     }
 
-    private static func count(_ argument: Bytes, of option: String) throws -> Int {
+    private static func parseCount(_ argument: Bytes, of option: String) throws -> Int {
         let number = try argument.integer()
         guard number >= 0 else { throw CommandError("The \(option) argument must be >= 0.") }
         return Int(number)

@@ -12,14 +12,14 @@ struct CellReader {
         end = buffer.count
     }
 
-    mutating func field() -> TreeField {
-        let tag = number()
-        let inlineCount = tag & 1 == 0 ? tag >> 1 : number()
+    mutating func readField() -> TreeField {
+        let tag = readVarint()
+        let inlineCount = tag & 1 == 0 ? tag >> 1 : readVarint()
         var field = TreeField(length: tag >> 1, inlineStart: offset, inlineCount: inlineCount, end: 0)
         skip(inlineCount)
         if tag & 1 == 1 {
-            field.page = number()
-            field.stamp = stamp()
+            field.page = readVarint()
+            field.stamp = readStamp()
             if field.page == 0 || inlineCount >= field.length { isValid = false }
         }
         field.end = offset
@@ -30,14 +30,14 @@ struct CellReader {
     mutating func skipField() {
         // Most fields are short, with a tag of one byte.
         if offset < end, buffer[offset] & 0x81 == 0 { return skip(1 &+ Int(buffer[offset] >> 1)) }
-        _ = field()
+        _ = readField()
     }
 
-    mutating func link() -> (count: Int, page: Int, stamp: UInt64) { (number(), number(), stamp()) }
+    mutating func readLink() -> (count: Int, page: Int, stamp: UInt64) { (readVarint(), readVarint(), readStamp()) }
 
     /// Reads a varint of at most seven bytes, so that sums cannot overflow.
     @inline(__always)
-    private mutating func number() -> Int {
+    private mutating func readVarint() -> Int {
         var (number, shift) = (0, 0)
         while offset < end, shift < 49 {
             let byte = Int(buffer[offset])
@@ -51,7 +51,7 @@ struct CellReader {
     }
 
     @inline(__always)
-    private mutating func stamp() -> UInt64 {
+    private mutating func readStamp() -> UInt64 {
         skip(8)
         guard isValid else { return 0 }
         return UnsafeRawBufferPointer(buffer).loadUnaligned(fromByteOffset: offset - 8, as: UInt64.self).bigEndian

@@ -14,11 +14,11 @@ extension Tree {
     func insert(_ key: Bytes, _ value: Bytes, at path: TreePath) throws {
         let splitPoint: SplitPoint = path.isAtEnd ? .beforeLast : path.isAtStart ? .afterFirst : .middle
         var cell = Bytes()
-        cell.reserveCapacity(min(key.count + value.count, store.capacity) + 8)
-        try store.append(key, isKey: true, to: &cell)
-        try store.append(value, isKey: false, to: &cell)
+        cell.reserveCapacity(min(key.count + value.count, store.maximumNodeBytes) + 8)
+        try store.appendField(key, isKey: true, to: &cell)
+        try store.appendField(value, isKey: false, to: &cell)
         try store.budget.spend(Work.edit)
-        try store.budget.hold(2 * (cell.count + MemoryLayout<Int>.stride))
+        try store.budget.holdForCommand(2 * (cell.count + MemoryLayout<Int>.stride))
         path.leaf.insert(cell, at: path.index)
         try rebalance(path, splitPoint: splitPoint, hasShrunk: false)
     }
@@ -27,11 +27,12 @@ extension Tree {
         try store.budget.spend(Work.edit)
         let size = path.leaf.size
         var field = Bytes()
-        try store.append(value, isKey: false, to: &field, replacing: path.leaf.value(at: path.index))
+        try store.appendField(value, isKey: false, to: &field, replacing: path.leaf.value(at: path.index))
         path.leaf.replaceTail(at: path.index, with: field)
         try rebalance(path, splitPoint: .middle, hasShrunk: path.leaf.size < size)
     }
 
+    /// Removes the items at the ranks in `range` by editing their pages. It never rebuilds the collection.
     func removeInPlace(_ range: Range<Int>) throws {
         guard !range.isEmpty else { return }
         try remove(range, from: root)
@@ -51,10 +52,10 @@ extension Tree {
             child = parent
         }
         guard isOverfull(root) else { return try collapseRoot() }
-        let lower = store.newNode(height: root.height + 1)
-        root.swapContents(with: lower)
-        root.insert(Self.emptyField + store.link(to: lower), at: 0, child: lower)
-        try split(lower, at: 0, of: root, splitPoint)
+        let oldRoot = store.newNode(height: root.height + 1)
+        root.swapContents(with: oldRoot)
+        root.insert(Self.emptyField + store.link(to: oldRoot), at: 0, child: oldRoot)
+        try split(oldRoot, at: 0, of: root, splitPoint)
     }
 
     // MARK: Splitting
@@ -62,7 +63,7 @@ extension Tree {
     /// Whether the node must be split. A branch may have three children even if that exceeds a very small page size, so
     /// that the tree's height stays logarithmic.
     private func isOverfull(_ node: TreeNode) -> Bool {
-        node.size > store.capacity && node.cellCount > (node.isLeaf ? 1 : 3)
+        node.size > store.maximumNodeBytes && node.cellCount > (node.isLeaf ? 1 : 3)
     }
 
     private func split(_ left: TreeNode, at index: Int, of parent: TreeNode, _ splitPoint: SplitPoint) throws {
@@ -89,10 +90,12 @@ extension Tree {
     private func separator(between left: TreeNode, _ right: TreeNode) throws -> Bytes {
         let low = try store.bytes(of: left.key(at: left.cellCount - 1), in: left)
         let high = try store.bytes(of: right.key(at: 0), in: right)
-        var common = 0
-        while common < min(low.count, high.count), low[common] == high[common] { common += 1 }
+        var commonPrefixLength = 0
+        while commonPrefixLength < min(low.count, high.count), low[commonPrefixLength] == high[commonPrefixLength] {
+            commonPrefixLength += 1
+        }
         var field = Bytes()
-        try store.append(Array(high.prefix(common + 1)), isKey: true, to: &field)
+        try store.appendField(Array(high.prefix(commonPrefixLength + 1)), isKey: true, to: &field)
         return field
     }
 
@@ -114,18 +117,18 @@ extension Tree {
         for index in (first.index...last.index).reversed() {
             let child = try store.child(index, of: node)
             let (start, end) = (
-                index == first.index ? first.rank : 0, index == last.index ? last.rank + 1 : child.total
+                index == first.index ? first.rank : 0, index == last.index ? last.rank + 1 : child.itemCount
             )
             try remove(start..<end, from: child)
             node.childChanged(at: index)
-            if child.total == 0 { try drop(child, at: index, of: node) }
+            if child.itemCount == 0 { try removeEmptyChild(child, at: index, of: node) }
         }
         // Of the children that the range touched, at most the first and the last remain, and they are now adjacent.
         if first.index != last.index { try mergeIfUnderfull(first.index + 1, of: node) }
         try mergeIfUnderfull(first.index, of: node)
     }
 
-    private func drop(_ child: TreeNode, at index: Int, of parent: TreeNode) throws {
+    private func removeEmptyChild(_ child: TreeNode, at index: Int, of parent: TreeNode) throws {
         try store.free(child)
         try store.free(parent.key(at: index))
         parent.removeCells(index..<index + 1)
@@ -138,7 +141,7 @@ extension Tree {
     /// average fill is then good enough. Children that are not loaded have not changed, and are skipped.
     private func mergeIfUnderfull(_ index: Int, of parent: TreeNode) throws {
         guard index < parent.cellCount, let node = parent.children[index].node,
-            node.size < store.capacity / 3 || (!node.isLeaf && node.cellCount == 1)
+            node.size < store.maximumNodeBytes / 3 || (!node.isLeaf && node.cellCount == 1)
         else { return }
         if index > 0, try merge(index - 1, of: parent) { return try mergeIfUnderfull(index - 1, of: parent) }
         if index + 1 < parent.cellCount, try merge(index, of: parent) { try mergeIfUnderfull(index, of: parent) }
@@ -148,8 +151,11 @@ extension Tree {
     /// them.
     private func merge(_ index: Int, of parent: TreeNode) throws -> Bool {
         let (left, right) = (try store.child(index, of: parent), try store.child(index + 1, of: parent))
-        let seam = left.cellCount
-        guard left.size + right.size <= store.capacity * 3 / 4 || (!left.isLeaf && seam + right.cellCount <= 3) else {
+        let leftCellCount = left.cellCount
+        guard
+            left.size + right.size <= store.maximumNodeBytes * 3 / 4
+                || (!left.isLeaf && leftCellCount + right.cellCount <= 3)
+        else {
             return false
         }
         if left.isLeaf {
@@ -163,8 +169,8 @@ extension Tree {
         parent.childChanged(at: index)
         if !left.isLeaf {
             // The two children that are now adjacent could not merge while they had different parents.
-            try mergeIfUnderfull(seam, of: left)
-            try mergeIfUnderfull(seam - 1, of: left)
+            try mergeIfUnderfull(leftCellCount, of: left)
+            try mergeIfUnderfull(leftCellCount - 1, of: left)
         }
         return true
     }

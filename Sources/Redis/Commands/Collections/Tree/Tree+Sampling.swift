@@ -4,7 +4,7 @@ extension Tree {
     /// compact encodings.
     private static let fullScanLimit = 128
     /// The number of examined bytes after which a scan call returns early.
-    private static let scanBytes = 1 << 20
+    private static let maximumScanBytes = 1 << 20
 
     /// Runs one call of HSCAN, SSCAN or ZSCAN. The tree must have keys.
     /// - Returns: the items whose keys match the pattern, and the key at which the next call resumes, for
@@ -16,31 +16,34 @@ extension Tree {
             if try options.matches(item.key) { items.append(item) }
             rank += 1
             bytes += item.key.count + item.value.count
-            return bytes < Self.scanBytes
+            return bytes < Self.maximumScanBytes
         }
         return (items, rank < count ? try item(at: rank, .keys).key : nil)
     }
 
-    /// Returns random items for HRANDFIELD, SRANDMEMBER or ZRANDMEMBER. If `wanted` is positive, it returns at most
-    /// that many distinct items. If it is negative, it returns exactly that many, and they may repeat.
+    /// Returns random items for HRANDFIELD, SRANDMEMBER or ZRANDMEMBER. If `requestedCount` is positive, it returns at
+    /// most that many distinct items. If it is negative, it returns exactly that many, and they may repeat.
     /// - Throws: `CommandAbort` if the reply would exceed `CommandLimits.replyBytes`.
-    func randomItems(_ wanted: Int64, _ parts: Parts = .both) throws -> [TreeItem] {
+    func randomItems(_ requestedCount: Int64, _ parts: Parts = .both) throws -> [TreeItem] {
         guard count > 0 else { return [] }
-        let number = wanted < 0 ? Int(clamping: wanted.magnitude) : min(Int(clamping: wanted), count)
+        let number =
+            requestedCount < 0 ? Int(clamping: requestedCount.magnitude) : min(Int(clamping: requestedCount), count)
         var budget = ReplyBudget()
         try budget.addElements(number)
         try store.budget.spend(number * Work.lookup)
-        try store.budget.hold(number * Footprint.slots)
+        try store.budget.holdForCommand(number * Footprint.slots)
         var cache: [Int: TreeItem] = [:]
         let keyspace = store.keyspace
-        let chosen =
-            wanted < 0
+        let chosenRanks =
+            requestedCount < 0
             ? (0..<number).map { _ in Int.random(in: ranks, using: &keyspace.random) } : try distinctRandomRanks(number)
-        return try chosen.map { rank in
-            let known = cache[rank]
-            let item = try known ?? item(at: rank, parts)
-            if known == nil { try store.budget.hold(item.footprint + (wanted < 0 ? Footprint.slots : 0)) }
-            if wanted < 0 { cache[rank] = item }
+        return try chosenRanks.map { rank in
+            let cached = cache[rank]
+            let item = try cached ?? item(at: rank, parts)
+            if cached == nil {
+                try store.budget.holdForCommand(item.memoryBytes + (requestedCount < 0 ? Footprint.slots : 0))
+            }
+            if requestedCount < 0 { cache[rank] = item }
             try budget.addBytes(item.key.count + item.value.count)
             return item
         }
@@ -51,7 +54,7 @@ extension Tree {
     func distinctRandomRanks(_ number: Int) throws -> [Int] {
         let number = min(max(number, 0), count)
         try store.budget.spend(number * Work.lookup)
-        try store.budget.hold(number * Footprint.slots)
+        try store.budget.holdForCommand(number * Footprint.slots)
         var moved: [Int: Int] = [:]
         let keyspace = store.keyspace
         return (0..<number).map { position in

@@ -3,7 +3,7 @@ struct TreeItem: Hashable {
     var key: Bytes = []
     var value: Bytes = []
 
-    var footprint: Int { Footprint.of(key) + Footprint.of(value) }
+    var memoryBytes: Int { Footprint.of(key) + Footprint.of(value) }
 }
 
 /// One counted B-tree of a `TreeCollection`. Each branch stores the item counts of its subtrees, so an item can be
@@ -29,7 +29,7 @@ struct Tree {
     var root: TreeNode { collection.roots[index] }
     var store: TreeStore { collection.store }
 
-    var count: Int { root.total }
+    var count: Int { root.itemCount }
     /// The ranks of all items.
     var ranks: Range<Int> { 0..<count }
 
@@ -90,7 +90,7 @@ struct Tree {
     /// Returns the item at `rank`.
     /// - Throws: `CommandError.corrupt` unless the rank exists.
     func item(at rank: Int, _ parts: Parts = .both) throws -> TreeItem {
-        guard ranks.contains(rank) else { throw store.corrupt }
+        guard ranks.contains(rank) else { throw store.corruptionError }
         let path = try path(toRank: rank)
         return try item(path.index, of: path.leaf, parts)
     }
@@ -112,7 +112,7 @@ struct Tree {
     /// Replaces the value of the item at `rank`.
     /// - Throws: `CommandError.corrupt` unless the rank exists.
     func replaceValue(at rank: Int, with value: Bytes) throws {
-        guard ranks.contains(rank) else { throw store.corrupt }
+        guard ranks.contains(rank) else { throw store.corruptionError }
         try replaceValue(at: try path(toRank: rank), with: value)
     }
 
@@ -127,7 +127,7 @@ struct Tree {
     }
 
     /// Removes everything outside the range, in the same way as `remove(ranks:)`.
-    func keep(ranks range: Range<Int>) throws {
+    func keepOnly(ranks range: Range<Int>) throws {
         let range = range.clamped(to: ranks)
         guard !shouldRebuild(removing: count - range.count) else { return try rebuild(from: try items(in: range)) }
         try removeInPlace(range.upperBound..<count)
@@ -158,11 +158,11 @@ struct Tree {
     /// The items in the range. With `reversed`, the item with the highest rank comes first.
     func items(in range: Range<Int>, reversed: Bool = false, _ parts: Parts = .both) throws -> [TreeItem] {
         let (budget, number) = (store.budget, range.clamped(to: ranks).count)
-        try budget.hold(number * Footprint.slots)
+        try budget.holdForCommand(number * Footprint.slots)
         var items: [TreeItem] = []
         items.reserveCapacity(number)
         try forEach(in: range, reversed: reversed, parts) { item in
-            try budget.hold(item.footprint)
+            try budget.holdForCommand(item.memoryBytes)
             items.append(item)
             return true
         }
@@ -189,7 +189,7 @@ struct Tree {
         try walk.visit(root, range.clamped(to: ranks)) { [store] leaf, index, rank in
             let field = leaf.value(at: index)
             if field.length == value.count, try store.compare(value, with: field, in: leaf) == 0 {
-                try store.budget.hold(Footprint.slots)
+                try store.budget.holdForCommand(Footprint.slots)
                 found.append(rank)
             }
             return found.count < limit

@@ -16,7 +16,7 @@ final class TreeCollection {
     private let database: Int
     /// The IDs of trees that `removeAll` discarded, other than the tree of the stored entry. `save` schedules the tasks
     /// that reclaim their pages.
-    private var abandoned: [UInt64] = []
+    private var discardedTreeIDs: [UInt64] = []
 
     /// Opens an existing collection. Returns `nil` if the key does not exist.
     /// - Throws: `CommandError.wrongType` if the key has another type.
@@ -46,7 +46,7 @@ final class TreeCollection {
         self.database = database
         var reader = ByteReader(entry.payload)
         do {
-            store = TreeStore(redisKey: key, keyspace: keyspace, entry: entry, lastPage: try reader.count())
+            store = TreeStore(redisKey: key, keyspace: keyspace, entry: entry, lastPageNumber: try reader.count())
             metadata = try reader.sized()
             roots = try reader.list { try TreeNode(decoding: try $0.sized(), from: 0) }
         } catch {
@@ -54,12 +54,12 @@ final class TreeCollection {
         }
         guard reader.remaining == 0, count == entry.count else { throw CommandError.corrupt(key) }
         // The entry and the roots each hold a copy of the head's bytes.
-        try store.budget.hold(2 * entry.payload.count)
+        try store.budget.holdForCommand(2 * entry.payload.count)
         for root in roots { try store.charge(decoded: root) }
     }
 
     /// The number of items in tree 0, which is stored as `Entry.count`.
-    var count: Int { roots.first?.total ?? 0 }
+    var count: Int { roots.first?.itemCount ?? 0 }
 
     /// The tree at `index`, which is empty if it was never used. A sorted set uses trees 0 and 1.
     func tree(_ index: Int = 0) -> Tree {
@@ -74,16 +74,16 @@ final class TreeCollection {
         for root in roots { try store.flushChildren(of: root) }
         var payload = Bytes()
         payload.reserveCapacity(roots.reduce(metadata.count + 16) { $0 + $1.size + 4 })
-        payload.appendCount(store.lastPage)
+        payload.appendCount(store.lastPageNumber)
         payload.appendSized(metadata)
         payload.appendCount(roots.count)
         for root in roots {
             payload.appendCount(root.size + 1)
             root.encode(to: &payload)
         }
-        (entry.payload, entry.count, entry.tree, entry.pageCount) = (payload, count, store.id, store.pageCount)
+        (entry.payload, entry.count, entry.treeID, entry.pageCount) = (payload, count, store.id, store.pageCount)
         try store.keyspace.put(store.redisKey, entry, in: database)
-        while let id = abandoned.popLast() { try store.keyspace.schedule(ReclaimTask(.tree, id: id)) }
+        while let id = discardedTreeIDs.popLast() { try store.keyspace.schedule(ReclaimTask(.tree, id: id)) }
     }
 
     /// Saves the collection, and reports the change with a keyspace event.
@@ -109,7 +109,7 @@ final class TreeCollection {
     /// Empties every tree in O(1), and keeps the metadata and the expiry. New pages get a new tree ID, and the old
     /// pages are reclaimed in the background.
     func removeAll() {
-        if store.pageCount > 0, store.id != entry.tree || entry.pageCount == 0 { abandoned.append(store.id) }
+        if store.pageCount > 0, store.id != entry.treeID || entry.pageCount == 0 { discardedTreeIDs.append(store.id) }
         store = TreeStore(redisKey: store.redisKey, keyspace: store.keyspace)
         roots = roots.map { _ in TreeNode(height: 0) }
     }

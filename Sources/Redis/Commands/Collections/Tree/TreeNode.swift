@@ -8,6 +8,7 @@ struct TreeField {
     var length: Int
     /// The offset of the field's bytes in the node. For a long field, only a prefix is there.
     var inlineStart: Int
+    /// The number of the field's bytes that are in the node.
     var inlineCount: Int
     /// The page number of a long field's record; 0 for a short field.
     var page = 0
@@ -24,7 +25,7 @@ struct TreeField {
 final class TreeNode {
     /// A height far above that of any real tree. It bounds the recursion over corrupt pages.
     private static let maximumHeight = 48
-    private static let maximumCount = 1 << 48
+    private static let maximumItemCount = 1 << 48
 
     struct Child {
         /// The child's item count. It is always current, whereas the cell's count and stamp are updated only when the
@@ -42,10 +43,11 @@ final class TreeNode {
     /// One entry for each cell of a branch; empty in a leaf.
     private(set) var children: [Child] = []
     /// The number of items in the subtree.
-    private(set) var total = 0
+    private(set) var itemCount = 0
     /// The node's page number; 0 for a root.
     var page = 0
     var isDirty = true
+    /// Whether a record exists for the node's page.
     var isStored = false
 
     init(height: Int) { self.height = height }
@@ -55,21 +57,21 @@ final class TreeNode {
     init(decoding bytes: Bytes, from start: Int) throws {
         guard start < bytes.count, bytes[start] <= Self.maximumHeight else { throw MalformedBytes() }
         let height = Int(bytes[start])
-        var (offsets, children, total) = ([start + 1], [Child](), 0)
+        var (offsets, children, itemCount) = ([start + 1], [Child](), 0)
         try bytes.withUnsafeBufferPointer { buffer in
             var reader = CellReader(buffer, at: start + 1)
             while reader.offset < buffer.count {
                 reader.skipField()
                 if height == 0 {
                     reader.skipField()
-                    total += 1
+                    itemCount += 1
                 } else {
-                    let link = reader.link()
+                    let link = reader.readLink()
                     guard link.count > 0, link.page > 0 else { throw MalformedBytes() }
                     children.append(Child(count: link.count))
-                    total += link.count
+                    itemCount += link.count
                 }
-                guard reader.isValid, total < Self.maximumCount else { throw MalformedBytes() }
+                guard reader.isValid, itemCount < Self.maximumItemCount else { throw MalformedBytes() }
                 // Reserve capacity based on the first cell's size, because cells tend to be alike. Unused capacity
                 // would add up, because a long iteration keeps the offsets of every page in memory.
                 if offsets.count == 1 {
@@ -78,12 +80,12 @@ final class TreeNode {
                 offsets.append(reader.offset)
             }
         }
-        guard height == 0 || total > 0 else { throw MalformedBytes() }
+        guard height == 0 || itemCount > 0 else { throw MalformedBytes() }
         self.height = height
         self.bytes = bytes
         self.offsets = offsets
         self.children = children
-        self.total = total
+        self.itemCount = itemCount
         isDirty = false
     }
 
@@ -100,7 +102,7 @@ final class TreeNode {
     var size: Int { bytes.count - offsets[0] }
 
     /// The memory that the node needs in addition to its record.
-    var footprint: Int {
+    var memoryBytes: Int {
         Footprint.record + offsets.capacity * MemoryLayout<Int>.stride + children.capacity * MemoryLayout<Child>.stride
     }
 
@@ -111,18 +113,18 @@ final class TreeNode {
         bytes.withUnsafeBufferPointer { buffer in
             var reader = CellReader(buffer, at: offsets[index])
             reader.skipField()
-            return reader.link()
+            return reader.readLink()
         }
     }
 
-    /// Returns the index of the child that holds `rank`, and the rank within that child. A rank equal to `total` maps
-    /// to the end of the last child.
+    /// Returns the index of the child that holds `rank`, and the rank within that child. A rank equal to `itemCount`
+    /// maps to the end of the last child.
     func child(holding rank: Int) -> (index: Int, rank: Int) {
         var (index, start) = (0, 0)
-        if rank < total / 2 {
+        if rank < itemCount / 2 {
             while rank >= start + children[index].count { (index, start) = (index + 1, start + children[index].count) }
         } else {
-            (index, start) = (children.count, total)
+            (index, start) = (children.count, itemCount)
             repeat { (index, start) = (index - 1, start - children[index - 1].count) } while rank < start
         }
         return (index, rank - start)
@@ -131,7 +133,7 @@ final class TreeNode {
     private func field(at offset: Int) -> TreeField {
         bytes.withUnsafeBufferPointer { buffer in
             var reader = CellReader(buffer, at: offset)
-            return reader.field()
+            return reader.readField()
         }
     }
 
@@ -142,15 +144,15 @@ final class TreeNode {
     func insert(_ cell: Bytes, at index: Int, child: TreeNode? = nil) {
         offsets.insert(offsets[index], at: index)
         splice(offsets[index]..<offsets[index], with: cell, inCell: index)
-        if let child { children.insert(Child(count: child.total, node: child), at: index) }
-        total += child?.total ?? 1
+        if let child { children.insert(Child(count: child.itemCount, node: child), at: index) }
+        itemCount += child?.itemCount ?? 1
     }
 
     func removeCells(_ range: Range<Int>) {
         let removed = offsets[range.lowerBound]..<offsets[range.upperBound]
         offsets.removeSubrange(range.lowerBound + 1..<range.upperBound + 1)
         splice(removed, with: [], inCell: range.lowerBound)
-        total -= isLeaf ? range.count : children[range].reduce(0) { $0 + $1.count }
+        itemCount -= isLeaf ? range.count : children[range].reduce(0) { $0 + $1.count }
         if !isLeaf { children.removeSubrange(range) }
     }
 
@@ -171,20 +173,20 @@ final class TreeNode {
 
     /// Updates the counts and marks this node dirty. Must be called after every change to a child.
     func childChanged(at index: Int) {
-        let count = children[index].node?.total ?? children[index].count
-        total += count - children[index].count
+        let count = children[index].node?.itemCount ?? children[index].count
+        itemCount += count - children[index].count
         children[index].count = count
         isDirty = true
     }
 
     /// Moves the cells starting at `index` to the end of another node of the same height.
     func moveCells(from index: Int, to other: TreeNode) {
-        let (shift, before) = (other.bytes.count - offsets[index], total)
+        let (shift, before) = (other.bytes.count - offsets[index], itemCount)
         other.bytes += bytes[offsets[index]...]
         other.offsets += offsets[(index + 1)...].lazy.map { $0 + shift }
         if !isLeaf { other.children += children[index...] }
         removeCells(index..<cellCount)
-        other.total += before - total
+        other.itemCount += before - itemCount
         other.isDirty = true
     }
 
@@ -194,7 +196,7 @@ final class TreeNode {
         swap(&bytes, &other.bytes)
         swap(&offsets, &other.offsets)
         swap(&children, &other.children)
-        swap(&total, &other.total)
+        swap(&itemCount, &other.itemCount)
         (isDirty, other.isDirty) = (true, true)
     }
 
@@ -204,10 +206,10 @@ final class TreeNode {
         let shift = new.count - range.count
         guard shift != 0 else { return }
         offsets.withUnsafeMutableBufferPointer { offsets in
-            var later = index + 1
-            while later < offsets.count {
-                offsets[later] += shift
-                later += 1
+            var offsetIndex = index + 1
+            while offsetIndex < offsets.count {
+                offsets[offsetIndex] += shift
+                offsetIndex += 1
             }
         }
     }

@@ -5,13 +5,13 @@ enum TreePages {
     static func copy(_ entry: Entry, of key: Bytes, _ context: CommandContext) throws -> Entry {
         var copy = entry
         guard entry.pageCount > 0 else {
-            copy.tree = 0
+            copy.treeID = 0
             return copy
         }
         guard entry.pageCount <= context.limits.writtenRecords else {
             throw CommandAbort.overWriteLimit("\(context.limits.writtenRecords) records")
         }
-        copy.tree = context.keyspace.newID()
+        copy.treeID = context.keyspace.newID()
         let source = try TreeCollection(key, entry: entry, context)
         let target = TreeStore(redisKey: key, keyspace: context.keyspace, entry: copy)
         // The copy keeps the page numbers and stamps, so every record is copied unchanged.

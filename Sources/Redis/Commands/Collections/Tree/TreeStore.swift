@@ -9,7 +9,7 @@ final class TreeStore {
     private static let header = Envelope.header(.page)
     /// The offset of a page's contents, after the header and the stamp.
     private static let bodyOffset = header.count + 8
-    private static let longMarker: UInt8 = 0xFF
+    private static let longFieldMarker: UInt8 = 0xFF
     /// The number of bytes by which a field may exceed the maximum element length, for example to include a score.
     private static let lengthAllowance = 64
 
@@ -18,36 +18,36 @@ final class TreeStore {
     let keyspace: Keyspace
     let budget: RequestBudget
     /// The maximum total size of a node's cells. A larger node is split.
-    let capacity: Int
+    let maximumNodeBytes: Int
     private(set) var id: UInt64
     private(set) var pageCount: Int
-    private(set) var lastPage: Int
+    private(set) var lastPageNumber: Int
     /// The numbers of the loaded pages, for detecting a page with two parents. Such a tree is corrupt, and could make a
     /// walk take exponential time.
-    private var loaded: Set<Int> = []
+    private var loadedPages: Set<Int> = []
     private var copiedBytes = 0
-    private lazy var prefix = keyspace.layout.pages(of: id)
+    private lazy var pageKeyPrefix = keyspace.layout.pagesPrefix(of: id)
 
-    init(redisKey: Bytes, keyspace: Keyspace, entry: Entry? = nil, lastPage: Int = 0) {
+    init(redisKey: Bytes, keyspace: Keyspace, entry: Entry? = nil, lastPageNumber: Int = 0) {
         self.redisKey = redisKey
         self.keyspace = keyspace
-        self.lastPage = lastPage
+        self.lastPageNumber = lastPageNumber
         budget = keyspace.budget
-        id = entry?.tree ?? 0
+        id = entry?.treeID ?? 0
         pageCount = entry?.pageCount ?? 0
         // A collection's main record holds up to two roots, and should not exceed the store's limit on the size of a
         // value.
-        capacity = min(keyspace.records.limits.pageBytes, max(keyspace.records.limits.valueBytes / 2, 128))
+        maximumNodeBytes = min(keyspace.records.limits.pageBytes, max(keyspace.records.limits.valueBytes / 2, 128))
     }
 
-    var corrupt: CommandError { .corrupt(redisKey) }
+    var corruptionError: CommandError { .corrupt(redisKey) }
 
-    /// Returns the key of the page's record. The result equals `KeyLayout.page`, but the tree ID is not formatted again
-    /// for every page.
+    /// Returns the key of the page's record. The result equals `KeyLayout.pageKey`, but the tree ID is not formatted
+    /// again for every page.
     func key(of page: Int) -> Key {
         var name = Bytes()
-        name.reserveCapacity(prefix.count + 16)
-        name += prefix
+        name.reserveCapacity(pageKeyPrefix.count + 16)
+        name += pageKeyPrefix
         for shift in stride(from: (63 - (page | 1).leadingZeroBitCount) & ~3, through: 0, by: -4) {
             let digit = UInt8(page >> shift & 15)
             name.append(digit + (digit < 10 ? 0x30 : 0x57))
@@ -57,14 +57,14 @@ final class TreeStore {
 
     // MARK: Records
 
-    /// Returns the page's whole record, including its header. Throws `corrupt` unless the record exists and has this
-    /// stamp.
+    /// Returns the page's whole record, including its header. Throws `corruptionError` unless the record exists and has
+    /// this stamp.
     func read(_ page: Int, stamp: UInt64) throws -> Bytes {
         let record = try keyspace.records.get(key(of: page)) { bytes in
             var reader = ByteReader(bytes, offset: Self.header.count)
             return bytes.starts(with: Self.header) && (try? reader.fixed()) == stamp
         }
-        guard let record else { throw corrupt }
+        guard let record else { throw corruptionError }
         return record
     }
 
@@ -81,14 +81,14 @@ final class TreeStore {
         try keyspace.records.put(key(of: page), RecordSet.Value(record))
     }
 
-    private func allocate() -> Int {
+    private func allocatePage() -> Int {
         if id == 0 {
             id = keyspace.newID()
-            prefix = keyspace.layout.pages(of: id)
+            pageKeyPrefix = keyspace.layout.pagesPrefix(of: id)
         }
-        lastPage += 1
+        lastPageNumber += 1
         pageCount += 1
-        return lastPage
+        return lastPageNumber
     }
 
     // MARK: Nodes
@@ -99,8 +99,8 @@ final class TreeStore {
         let link = parent.link(at: index)
         let record = try read(link.page, stamp: link.stamp)
         guard let node = try? TreeNode(decoding: record, from: Self.bodyOffset), node.height == parent.height - 1,
-            node.total == link.count, loaded.insert(link.page).inserted
-        else { throw corrupt }
+            node.itemCount == link.count, loadedPages.insert(link.page).inserted
+        else { throw corruptionError }
         try charge(decoded: node)
         (node.page, node.isStored) = (link.page, true)
         parent.attach(node, at: index)
@@ -110,7 +110,7 @@ final class TreeStore {
     /// Charges the budget for decoding a node. Each command decodes a page again, even if its record is in memory.
     func charge(decoded node: TreeNode) throws {
         try budget.spend(Work.edit + node.cellCount * Work.step / 4)
-        try budget.hold(node.footprint)
+        try budget.holdForCommand(node.memoryBytes)
     }
 
     func prefetchChildren(_ indices: Range<Int>, of parent: TreeNode) throws {
@@ -120,7 +120,7 @@ final class TreeStore {
 
     func newNode(height: Int) -> TreeNode {
         let node = TreeNode(height: height)
-        node.page = allocate()
+        node.page = allocatePage()
         return node
     }
 
@@ -135,7 +135,7 @@ final class TreeStore {
     func link(to child: TreeNode) -> Bytes {
         var link = Bytes()
         link.reserveCapacity(24)
-        link.appendCount(child.total)
+        link.appendCount(child.itemCount)
         link.appendCount(child.page)
         link.appendFixed(keyspace.stamp)
         return link
@@ -156,8 +156,8 @@ final class TreeStore {
 
     /// Appends an encoded field to `cell`. If the field is long, this also writes its bytes to a separate record.
     /// - Parameter old: the field being replaced, whose record is overwritten or deleted.
-    func append(_ bytes: Bytes, isKey: Bool, to cell: inout Bytes, replacing old: TreeField? = nil) throws {
-        let inlineLimit = max(capacity / 4, 16)
+    func appendField(_ bytes: Bytes, isKey: Bool, to cell: inout Bytes, replacing old: TreeField? = nil) throws {
+        let inlineLimit = max(maximumNodeBytes / 4, 16)
         guard bytes.count > inlineLimit else {
             cell.appendCount(bytes.count << 1)
             cell += bytes
@@ -165,9 +165,9 @@ final class TreeStore {
             return
         }
         try keyspace.checkLength(bytes.count - Self.lengthAllowance)
-        let page = old.flatMap { $0.page == 0 ? nil : $0.page } ?? allocate()
+        let page = old.flatMap { $0.page == 0 ? nil : $0.page } ?? allocatePage()
         try write(page, size: bytes.count) { record in
-            record.append(Self.longMarker)
+            record.append(Self.longFieldMarker)
             record += bytes
         }
         cell.appendCount(bytes.count << 1 | 1)
@@ -213,7 +213,9 @@ final class TreeStore {
     {
         guard field.page != 0 else { return withInlineBytes(of: field, in: node, body) }
         let (record, start) = (try read(field.page, stamp: field.stamp), Self.bodyOffset + 1)
-        guard record.count == start + field.length, record[start - 1] == Self.longMarker else { throw corrupt }
+        guard record.count == start + field.length, record[start - 1] == Self.longFieldMarker else {
+            throw corruptionError
+        }
         return record.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[start...])) }
     }
 

@@ -1,7 +1,7 @@
 /// Visits a range of a tree's items in either direction. It prefetches about as much as it has already visited, so a
 /// long walk reads in large batches and a short walk reads little more than it needs.
 struct TreeWalk {
-    private static let maximumBatch = 128
+    private static let maximumBatchCount = 128
     private static let maximumBatchBytes = 4 << 20
 
     private let store: TreeStore
@@ -31,17 +31,17 @@ struct TreeWalk {
         let (first, last) = (node.child(holding: range.lowerBound), node.child(holding: range.upperBound - 1))
         var pending = first.index..<last.index + 1
         // The rank, within the node, of the boundary between visited and pending children.
-        var edge =
+        var boundaryRank =
             isReversed
             ? range.upperBound - 1 - last.rank + node.children[last.index].count : range.lowerBound - first.rank
         while !pending.isEmpty {
-            let batch = take(node.height == 1 ? visitedLeaves : 1, from: &pending)
+            let batch = takeBatch(node.height == 1 ? visitedLeaves : 1, from: &pending)
             try store.prefetchChildren(batch, of: node)
             for step in 0..<batch.count {
                 let child = try store.child(index(step, in: batch), of: node)
-                let start = isReversed ? edge - child.total : edge
-                edge = isReversed ? start : start + child.total
-                let part = (range.lowerBound - start..<range.upperBound - start).clamped(to: 0..<child.total)
+                let start = isReversed ? boundaryRank - child.itemCount : boundaryRank
+                boundaryRank = isReversed ? start : start + child.itemCount
+                let part = (range.lowerBound - start..<range.upperBound - start).clamped(to: 0..<child.itemCount)
                 guard try visit(child, part, base: base + start, body) else { return false }
             }
         }
@@ -54,7 +54,7 @@ struct TreeWalk {
         visitedLeaves += 1
         var pending = range
         while !pending.isEmpty {
-            let batch = take(visitedItems, from: &pending)
+            let batch = takeBatch(visitedItems, from: &pending)
             try store.budget.spend(batch.count * Work.step)
             visitedItems += batch.count
             try prefetchFields(batch, of: leaf)
@@ -81,8 +81,8 @@ struct TreeWalk {
         try store.prefetch(pages)
     }
 
-    private func take(_ wanted: Int, from pending: inout Range<Int>) -> Range<Int> {
-        let count = min(max(wanted, 1), Self.maximumBatch)
+    private func takeBatch(_ requestedCount: Int, from pending: inout Range<Int>) -> Range<Int> {
+        let count = min(max(requestedCount, 1), Self.maximumBatchCount)
         defer { pending = isReversed ? pending.dropLast(count) : pending.dropFirst(count) }
         return isReversed ? pending.suffix(count) : pending.prefix(count)
     }

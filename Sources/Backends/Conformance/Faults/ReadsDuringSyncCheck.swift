@@ -1,0 +1,74 @@
+import Glibc
+import KVProtocols
+
+/// Pauses each sync of a batch until another thread of the worker process has run a complete round of reads. If reads
+/// wait for the sync, both threads block, and only the worker's timeout detects the deadlock.
+final class SyncPausingObserver: TraceObserver {
+    private let recorder: DiskRecorder
+    /// Whether a sync is paused now.
+    private(set) var isHolding = false
+    private var isApplying = false
+    private var hasReadRoundStarted = false
+    /// Whether one of the worker's two threads (the writer and the reader) has failed, in which case the other thread
+    /// must no longer be paused.
+    private var hasFailed = false
+    /// The number of syncs that were paused.
+    private(set) var pausedSyncCount = 0
+    private(set) var lastPausedSync = ""
+
+    init(_ recorder: DiskRecorder) { self.recorder = recorder }
+
+    func willEnter(_ call: SystemCall) -> Intervention {
+        _ = recorder.willEnter(call)
+        guard isApplying, !hasFailed, recorder.classifySync(call) != nil else { return .none }
+        if !isHolding { hasReadRoundStarted = false }
+        isHolding = true
+        pausedSyncCount += 1
+        lastPausedSync = "\(call.kind) \(recorder.object(call, 0).flatMap { recorder.trace.paths[$0] } ?? "")"
+        return .hold
+    }
+
+    func didLeave(_ call: SystemCall, result: Int64) {
+        guard case .mark(let mark)? = recorder.record(call, result: result).last else { return }
+        switch mark {
+        case .begin: isApplying = true
+        case .acknowledged: isApplying = false
+        case .reading: hasReadRoundStarted = true
+        case .read where hasReadRoundStarted: isHolding = false
+        case .failed:
+            hasFailed = true
+            isHolding = false
+        default: break
+        }
+    }
+}
+
+/// Checks that reads continue while `apply` waits for a sync.
+struct ReadsDuringSyncCheck {
+    private let store: ConformanceStore
+    private let suite: ConformanceSuite
+
+    init(_ store: ConformanceStore) {
+        self.store = store
+        suite = store.suite
+    }
+
+    func run() throws {
+        let scratch = try ScratchDirectory(in: suite.temporaryFolder)
+        let directory = try scratch.makeEmptySubdirectory("store")
+        let observer = SyncPausingObserver(try suite.makeRecorder(for: directory))
+        let (marks, end, errorOutput) = try TracedRun.runUnchecked(
+            suite.worker, suite.job(.readers, in: directory), scratch: "\(scratch.path)/worker", observer)
+        guard !observer.isHolding || !end.timedOut else {
+            throw ConformanceFailure(
+                Mistake.readsWait.explaining(
+                    """
+                    a read waits for the disk: while \(observer.lastPausedSync) of a batch was blocked, no round of reads \
+                    completed within \(WorkerJob.Kind.readers.timeoutSeconds) s (if the machine was stalled, rerun \
+                    the case)
+                    """))
+        }
+        _ = try WorkerOutcome.check(marks, end, errorOutput)
+        guard observer.pausedSyncCount > 0 else { throw ConformanceSkip("no sync of a batch was seen") }
+    }
+}

@@ -1,0 +1,44 @@
+import KVDocuments
+import KVProtocols
+
+/// Reports that the cluster has split into two clusters in a recovery, or that a new, empty cluster could be created by
+/// accident.
+struct SplitClusterReport {
+    let view: ClusterView
+    /// The names of the nodes that a recovery has split off from this cluster. See `ForeignProcesses.divergedNames`.
+    let divergedNames: [String]
+
+    func reasons() -> [Reason] {
+        view.droppedMembers.map { node in
+            let evidence: LeftBehind? = view.heartbeats[node.id]?.leftBehind
+            let witness: String = evidence?.witness.map(view.name) ?? "A controller"
+            let writes: String = evidence?.wasServing == true ? " Both sides may have accepted writes since." : ""
+            return Reason(
+                .leftBehind,
+                "\(node.name) was left behind: \(witness) reports a recovery that has continued the cluster without "
+                    + "it.\(writes) It has stopped serving and keeps its data, and this status is outdated")
+        }
+    }
+
+    func notes() -> [String] { [divergenceNote, bootstrapNote].compactMap { $0 } }
+
+    private var divergenceNote: String? {
+        guard !divergedNames.isEmpty else { return nil }
+        return
+            "The cluster has two continuations: \(Advice.commaSeparated(divergedNames)) continued apart from this one after a "
+            + "recovery. Both may have accepted writes, and both keep their data until you choose one"
+    }
+
+    private var bootstrapNote: String? {
+        guard view.clusterMap != nil, view.settings.isNetworked else { return nil }
+        // An application that embeds a node has no configuration file to edit.
+        let founder: NodeRecord? = view.state.members.first {
+            $0.launch?.mayCreateCluster == true && $0.launch?.arguments != nil
+        }
+        let controller: String? = view.settings.allowsBootstrap ? "the controller" : nil
+        return (view.settings.mode == .separate ? controller : founder?.name).map {
+            "If the data directories are lost or not mounted, \($0) can create a new, empty cluster. Set "
+                + "\"allow_bootstrap\": false in the cluster section of its configuration, and restart it"
+        }
+    }
+}

@@ -1,0 +1,23 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import KVHTTP
+internal import KVSecurity
+
+/// Decides which requests the controller's HTTP port accepts with the certificate of a node that is not in the cluster
+/// map. A node sends these requests before it has joined.
+enum NonMemberAccess {
+    static func exemption(for request: RequestContext) throws -> CertificateGate.Exemption? {
+        guard request.method == .get else { return nil }
+        switch request.path {
+        case "/health":
+            // `kv node --join` probes for a controller, and needs no more than this field.
+            return .response(try JSON.response(["cluster": ""]))
+        case "/join":
+            // The controller responds only if the invitation is valid.
+            let query = try QueryParameters(request.query, allowed: ["name", "cluster_id", "invitation"])
+            return query.bytes("invitation") == nil ? nil : .allowed
+        case "/nodes/\(request.grant.name)/dispensable": return .allowed
+        default: return nil
+        }
+    }
+}

@@ -1,0 +1,69 @@
+import KVConfiguration
+import KVController
+import KVProtocols
+import KVSecurity
+import Logging
+
+/// Adds a joined node's ticket to its heartbeats. Also uses the heartbeats to exchange tokens and audit records with
+/// the controller.
+struct EnrollmentReporter: HeartbeatContributor {
+    private let ticket: JoinTicket?
+    private let access: AccessControl?
+    private let audit: AuditTrail
+    private let peers: KnownPeers
+    private let clusterID: SavedIdentifier<UInt64>
+    private let nodeName: SavedIdentifier<String>
+    /// The node names in the configuration, and its controller settings as text.
+    private let configured: (nodes: Set<String>, settings: String)
+    private let logger: Logger
+
+    init(
+        _ cluster: ClusterConfiguration, dataDirectory: String, access: AccessControl?, audit: AuditTrail,
+        logger: Logger
+    ) throws(StorageError) {
+        self.access = access
+        self.audit = audit
+        self.logger = logger
+        ticket = try Enrollment.read(in: dataDirectory)?.ticket
+        peers = KnownPeers(dataDirectory: dataDirectory)
+        clusterID = SavedIdentifier(clusterIDIn: dataDirectory)
+        nodeName = SavedIdentifier(nodeNameIn: dataDirectory)
+        configured = (Set(cluster.nodes.map(\.name)), try ControllerSettings(cluster).sharedSettingsJSON())
+    }
+
+    func fill(_ heartbeat: inout Heartbeat) {
+        do {
+            if heartbeat.mapEpoch > 0 {
+                try clusterID.saveIfChanged(heartbeat.cluster)
+                try nodeName.saveIfChanged(heartbeat.name)
+            }
+        } catch {
+            logger.warning("failed to save the cluster ID or the node's name", metadata: ["error": "\(error)"])
+        }
+        (heartbeat.ticket, heartbeat.tokens, heartbeat.audit) = (ticket, access?.tokenReport, audit.nextBatch)
+        // A joined node copied its cluster settings instead of having them configured. Omit them, so that the
+        // controller does not compare them with its own settings.
+        if ticket != nil {
+            (heartbeat.policy, heartbeat.clusterName, heartbeat.settingsChecksum) = (nil, nil, nil)
+        } else if heartbeat.traffic != nil, heartbeat.controlAddress != nil {
+            heartbeat.settings = configured.settings
+        }
+    }
+
+    func observe(_ reply: HeartbeatReply?, to heartbeat: Heartbeat) {
+        guard let reply else {
+            access?.noteFailedReport()
+            return
+        }
+        access?.receive(reply.tokens)
+        // End the token suspensions only when the active controller accepts the node outside a recovery. During a
+        // recovery, the controller may not have the other nodes' revocations yet.
+        if reply.verdict == .welcome, reply.isRelay != true, reply.fence == nil { access?.endSuspensions() }
+        if reply.audited == true, let batch = heartbeat.audit { audit.removeDelivered(batch) }
+        do {
+            if let map = reply.map { try peers.saveIfChanged(map, configuredNames: configured.nodes) }
+        } catch {
+            logger.warning("failed to save the peers' addresses", metadata: ["error": "\(error)"])
+        }
+    }
+}
