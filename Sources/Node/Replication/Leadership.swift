@@ -14,8 +14,8 @@ struct Leadership: Sendable {
     var plannedStepDown: PlannedStepDown?
     /// Whether the planned step-down waits for its deadline; see `PartitionMachine.delayStepDown`.
     var isStepDownDelayed = false
-    /// Whether, since the last tick, the leader has had to postpone a write of its sync for lack of disk space; see
-    /// `ReplicaState.mustPostponeWrites`.
+    /// Whether, since the last tick, the leader has had to postpone storing an earlier leader's writes or transactions
+    /// for lack of disk space; see `ReplicaState.mustPostponeWrites`.
     var lacksDiskSpaceForSync = false
     /// The confirmation round that shows which members could take over from this node, and when it was requested.
     var successorPoll: (round: UInt64, at: UInt64)?

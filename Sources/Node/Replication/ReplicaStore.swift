@@ -47,8 +47,8 @@ public protocol ReplicaStore {
     mutating func wipe()
 
     /// At most `limit` of the keys that changed most recently before a restart, oldest first and each once, with their
-    /// stored versions. The list may be incomplete if a complete list would be expensive. Missing keys are harmless: a
-    /// leader then finds the differences by comparing all keys.
+    /// stored versions. The list may be incomplete if a complete list would be expensive. Missing keys only cost a
+    /// walk, in which a leader compares every key of the digest buckets that differ.
     func lastChanges(limit: Int) -> [RecentVersions.Entry]
 
     /// Whether the key's version, or its record if `value` is set, can be read without waiting for a slow disk. If not,
@@ -60,8 +60,8 @@ public protocol ReplicaStore {
     /// report the store as unreadable.
     var isPrefetching: Bool { get }
 
-    /// The value that a leader writes to overwrite a member's uncommitted record of a key that is absent on the leader.
-    /// With `nil`, the leader writes a tombstone.
+    /// The value with which a leader overwrites an uncommitted record, its own or another member's, of a key that has
+    /// no chosen record. With `nil`, the leader writes a tombstone.
     var valueOfAbsentKey: [UInt8]? { get }
 
     /// Whether background scans, which no request waits for, may run now.

@@ -143,8 +143,8 @@ extension PartitionMachine {
     mutating func handlePreVoteGrant(by from: NodeID, _ header: Header, in turn: inout Turn<some ReplicaStore>) {
         guard let current = candidacy, current.ballot == header.ballot else { return }
         guard current.phase == .preVoting else {
-            // A grant in this phase means that the member's promise is large and still in transit. Keep waiting,
-            // because a new ballot would only restart the transmission.
+            // The member's promise is still in transit: the grant is late, or it announces a large promise. Keep
+            // waiting, because a new ballot would only restart the transmission.
             let deadline = turn.now + promiseTimeout
             candidacy?.timesOutAt = max(current.timesOutAt, deadline)
             return

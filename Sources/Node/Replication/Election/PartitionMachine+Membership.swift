@@ -154,8 +154,8 @@ extension PartitionMachine {
         guard isRecoveryMove || !wasMember && membership.joinEpoch(of: replica.localNode) == 0 else { return }
         replica.state.promised = max(replica.state.promised, Ballot(counter: membership.epoch, node: NodeID(0)))
         highestSeenCounter = max(highestSeenCounter, replica.state.promised.counter)
-        // The members' data directories may date from different times, so their lists of recent changes cannot explain
-        // the differences between them.
+        // The members' data directories may date from different times, and the changes between those times are unknown.
+        // The list of recent changes is therefore reset, so that watches do not rely on it being complete.
         guard isRecoveryMove, membership.joined.allSatisfy({ $0.epoch == 0 }) else { return }
         replica.recentChanges = RecentChanges(capacity: replica.settings.recentChanges)
         // An operator has accepted data loss, so the records that remain in a corrupt replica are the best available.

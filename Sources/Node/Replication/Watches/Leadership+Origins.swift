@@ -4,8 +4,8 @@ import KVProtocols
 /// the other members had before its election.
 extension Leadership {
     /// Returns why this leader is writing the key: as an ordinary write, or to restamp a version. If a client writes a
-    /// key whose chosen record the leader does not know, and the leader is not in sync yet, the write is also recorded
-    /// in `recent`. Must be called before the leader writes the key.
+    /// key whose chosen record the leader does not know, and the leader has not completed its sync, the write is also
+    /// recorded in `recent`. Must be called before the leader writes the key.
     func recordWriteOrigin(
         of key: Key, isClientWrite: Bool, recent: inout RecentChanges, store: some ReplicaStore
     ) -> RecentRecords.Origin {

@@ -90,8 +90,8 @@ extension RecentChanges {
     ///   unless it was that leader's last change. A later leader could have overwritten such a last change without a
     ///   trace, so the result is `false` if a later leader, other than this node, made any change.
     /// - A change that was never overwritten. This node found it when it compared every key.
-    /// - A change that this node overwrote during that comparison, without reading it. Such changes are in
-    ///   `unseenChanges`.
+    /// - A change that this node overwrote, without reading it, before that comparison had finished. Such changes are
+    ///   in `unseenChanges`.
     func hasAllChanges(after version: Version, under ballot: Ballot) -> Bool {
         guard let complete = completeAfter, version >= complete else { return false }
         var stored: Set<Version> = []

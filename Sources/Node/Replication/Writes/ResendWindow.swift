@@ -79,7 +79,7 @@ struct ResendRound {
         }
     }
 
-    /// Records that a message with this many bytes of values was sent to the members of `members`.
+    /// Records that a message with this many bytes of values was sent to `members`.
     mutating func spend(_ bytes: Int, on members: Electorate.Set) {
         for index in budgets.indices {
             let bit: Electorate.Set = 1 << Electorate.Set(index)
