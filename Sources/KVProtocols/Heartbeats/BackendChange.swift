@@ -5,9 +5,9 @@ package struct BackendChange: Hashable, Sendable, Codable {
     /// Distinguishes this change from other changes on the node. For a compaction, this is the number in
     /// `HeartbeatReply.compaction`.
     package var id: UInt64
-    /// The type of the backend before the change.
+    /// The name of the backend before the change. For a plugin, this is the name that the plugin reports.
     package var from: String
-    /// The type of the backend after the change.
+    /// The name of the backend after the change.
     package var to: String
     package var state: State = .running
     /// The progress from 0 to 100, estimated from the number of records.

@@ -313,8 +313,8 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     /// The ballot under which an embedded controller leads the system partition; `.zero` while that controller creates
     /// or recovers a cluster.
     package var ballot: Ballot?
-    /// Set if the sender is not the active controller. Such a sender only relays a map, and neither accepts nor rejects
-    /// the node. Only `map` and `nextMilliseconds` apply.
+    /// Set if the reply neither accepts nor rejects the node: the sender only relays a map, or postpones its decision.
+    /// Only `map`, `nextMilliseconds` and `suspendsLinks` apply.
     package var isRelay: Bool?
     /// Set if the receiver may be a copy of a running node. The receiver must keep its peer links closed until its next
     /// heartbeat has completed or failed.

@@ -197,7 +197,7 @@ package final class BackendChanger: Sendable {
 
     /// Handles a change whose target turns out to be the store that is already in use, because the backend's options
     /// fix the store's location. Completes the change if only the second copy remained.
-    /// - Throws: `.unsupported` if the first copy has not been made.
+    /// - Throws: `.unsupported` unless the data is waiting for its second copy.
     private func finishWithoutSecondStore() throws(StorageError) {
         guard directory.awaitsSecondCopy else {
             throw StorageError(

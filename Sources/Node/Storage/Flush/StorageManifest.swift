@@ -19,7 +19,7 @@ struct StorageManifest: Sendable {
         var stateChecksum: UInt32 = 0
         var registerChecksum: UInt32 = 0
 
-        /// The result of `registerChecksum` for a transaction record that could not be read. It cannot be mistaken for
+        /// The value of `registerChecksum` for a transaction record that could not be read. It cannot be mistaken for
         /// the checksum of a version, which is always odd.
         static let unreadableRegisterChecksum: UInt32 = 2
     }

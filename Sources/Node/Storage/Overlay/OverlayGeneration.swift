@@ -92,8 +92,8 @@ struct OverlayPartition: Sendable {
     func sorted() -> some RandomAccessCollection<OverlayEntries.Item> {
         let unordered = entries.all
         var order = unordered.indices.map { (number: UInt64(0), index: $0) }
-        // Keys with different prefixes can have the same integer. Each long run of such keys is sorted again, by the
-        // bytes after the run's own common prefix.
+        // Keys of one kind share a longer prefix than all keys do, so they can have the same integer. Each long run of
+        // such keys is sorted again, by the bytes after the run's own common prefix.
         var runs = order.count > 1 ? [order.indices] : []
         while let run = runs.popLast() {
             let first = unordered[order[run.lowerBound].index].key.key

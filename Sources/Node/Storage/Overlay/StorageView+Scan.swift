@@ -35,8 +35,8 @@ extension StorageView {
     private func mergeWithOverlay(_ stored: ScanStep, _ request: ScanRequest) -> ScanStep {
         let unflushed = unflushedEntries(request)
         if unflushed.isEmpty { return stored }
-        // Both the backend's page and the overlay's entries may be followed by further keys, so the result is complete
-        // only up to the lower of their last keys.
+        // The backend's page and the overlay's entries may each stop before the end of the range. The result is
+        // complete only up to the lowest key at which one of them stops early.
         let reach = [stored.reach, unflushed.count < request.limit ? nil : unflushed.last?.key].compactMap { $0 }.min()
         let entries = Self.merge(unflushed, over: stored.entries, values: request.values)
             .prefix { entry in reach.map { entry.key <= $0 } ?? true }

@@ -22,7 +22,7 @@ public final class Ballast: Sendable {
         var isShortOfInodes: Bool { freeInodes < 64 && freeBytes >= 2 * ballastBytes }
     }
 
-    /// The number of files that one call of `freeSome` removes.
+    /// The maximum number of files that one call of `freeSome` removes.
     private static let filesPerStep = 4
 
     let fileBytes: Int

@@ -32,7 +32,7 @@ package struct FreeSpace: Hashable, Sendable {
     /// Whether the journal and the backend both have space for a write. A small write always fits, because the ballast
     /// covers it. A larger write that did not fit would use up the ballast and then block the journal, and with it all
     /// deletes and elections.
-    /// - Parameter kept: the space that must remain free after the write.
+    /// - Parameter kept: the space that must remain free after a larger write.
     func hasSpace(_ bytes: Int, keepingFree kept: Int = 0) -> Bool {
         guard bytes > max(ballastFileSize, ballast / 4) else { return true }
         let needed = bytes + unflushed
