@@ -10,7 +10,6 @@ struct LogBuffer {
     private var auditBytes = 0
     private var appendedLineCount = 0
 
-    /// - Parameter capacityBytes: in bytes.
     init(capacityBytes: Int) { self.capacityBytes = capacityBytes }
 
     var isEmpty: Bool { ordinaryLines.isEmpty && auditLines.isEmpty }

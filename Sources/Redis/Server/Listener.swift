@@ -218,8 +218,8 @@ final class Listener: ClientHost {
         loop.assumeIsolated().scheduleTask(in: .milliseconds(Self.sweepIntervalMilliseconds)) { [self] in sweep() }
     }
 
-    /// Updates `isCutOff`. While polls of the leader fail, it checks the node's links to its peers. Failed polls alone
-    /// prove nothing: they also occur in an election, and behind a large message on a slow link.
+    /// Updates `isCutOffFromQuorum`. While polls of the leader fail, it checks the node's links to its peers. Failed
+    /// polls alone prove nothing: they also occur in an election, and behind a large message on a slow link.
     private func checkLinks() {
         guard client.listeners.isEmpty else { return updateCutOffState(isCutOff: false) }
         guard !exchange(&isCheckingLinks, with: true) else { return }

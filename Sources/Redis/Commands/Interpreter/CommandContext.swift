@@ -5,7 +5,6 @@ package protocol CommandEnvironment: AnyObject {
     /// Returns the number of blocked clients that wait for the key and arrived before `ticket`.
     /// - Parameter group: if set, only the readers of this consumer group are counted.
     func waiterCount(for key: Bytes, in database: Int, type: ValueType, group: Bytes?, before ticket: UInt64?) -> Int
-    /// The number of clients subscribed to each pattern.
     var subscriberCountsByPattern: [Bytes: Int] { get }
     /// For each listener, the number of its clients that subscribe to each topic.
     var subscriptions: [[Topic: Int]] { get }

@@ -94,7 +94,7 @@ struct RandomKey {
         return nil
     }
 
-    /// Scans one page. In the result, `pageEnd` is the last key examined, or `nil` at the end of the database.
+    /// Scans one page. In the result, `reach` is the last key examined, or `nil` at the end of the database.
     private mutating func scan(after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
         remainingScans -= 1
         return try records.scan(prefix: databasePrefix, after: after, limit: limit)

@@ -12,7 +12,7 @@ struct BudgetedScanner {
     /// The end of each page that had no live key, which is the last key that the scan examined.
     private var emptyPageEnds: [Request: Key] = [:]
 
-    /// Scans one page, like `RecordSource.scan`. In the result, `pageEnd` is the last key examined, or `nil` at the end
+    /// Scans one page, like `RecordSource.scan`. In the result, `reach` is the last key examined, or `nil` at the end
     /// of the prefix.
     mutating func page(
         prefix: Bytes, after: Key?, limit: Int, from source: any RecordSource, budget: RequestBudget

@@ -147,7 +147,7 @@ package final class Keyspace {
     /// records.
     /// - Parameter prefix: narrows the scan. Most keys without this prefix are skipped, but the caller must still
     ///   filter.
-    /// - Returns: the keys, and in `pageEnd` the position at which to continue, or `nil` at the end. The position stays
+    /// - Returns: the keys, and in `reach` the position at which to continue, or `nil` at the end. The position stays
     ///   valid across FLUSHDB and SWAPDB.
     package func scan(_ database: Int, prefix: Bytes = [], after: Bytes?, limit: Int) throws -> (
         keys: [Bytes], reach: Bytes?

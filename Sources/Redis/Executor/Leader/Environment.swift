@@ -25,7 +25,6 @@ final class Environment: CommandEnvironment {
         return waitList.waiterCount(for: target, before: ticket)
     }
 
-    /// The number of blocked clients to wake for a stream.
     func wakeCount(ofStream target: WaitList.Target, in keyspace: Keyspace) throws -> Int {
         guard let group = target.group else { return .max }
         keyspace.records.beginNextRequest()

@@ -111,7 +111,8 @@ final class Executor {
         // Read these now, because a job may pass the listeners to the worker thread.
         let hasSubscribers = environment.listeners.hasSubscriptions
         let isCaughtUp = environment.listeners.isCaughtUp(now: host.now)
-        // Start no jobs while closing: a rejected job would wake waiters, and so keep their listeners from catching up.
+        // Start no jobs while stepping down: a rejected job would wake waiters, and so keep their listeners from
+        // catching up.
         if !host.isSteppingDown { startJobs() }
         delaysHandOver =
             host.now < gracePeriodEndsAt || hasSubscribers && (!isCaughtUp || !isQuiescent || notifier.hasBacklog)

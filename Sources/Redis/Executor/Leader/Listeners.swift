@@ -188,7 +188,7 @@ final class Listeners {
     func respondToPolls(of host: any ApplicationHost) {
         for session in sessions {
             guard let poll = session.openPoll, host.now >= poll.due || !session.events.isEmpty else { continue }
-            // Keep the poll open, because the closing leader needs an open poll to send its last response.
+            // Keep the poll open, because a leader that steps down needs an open poll to send its last response.
             if session.events.isEmpty, host.isSteppingDown { continue }
             if let end = session.requestedResumePoint, session.respondedAt == nil {
                 let follows = host.directlyFollows(end)

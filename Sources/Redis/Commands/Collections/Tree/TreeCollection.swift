@@ -119,7 +119,7 @@ final class TreeCollection {
     /// records. `Tree.remove(ranks:)` rebuilds automatically in a collection with one tree.
     func prefersRebuild(removing removed: Int) -> Bool {
         guard removed < count else { return store.pageCount > 16 }
-        // Removing an element frees at most three records: its long key, its long value, and one page.
+        // Estimate three records per element: it has at most two records of its own, and a share of the tree's nodes.
         let freed = min(store.pageCount, 3 * removed)
         let limit: Int = min(store.keyspace.records.limits.writtenRecords, CommandLimits.transactionRecords)
         return count - removed < removed && freed > limit * 3 / 4
