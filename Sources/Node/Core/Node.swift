@@ -30,7 +30,7 @@ public final class Node: Sendable {
     let createdAt: UInt64 = Clocks.monotonicMilliseconds()
     let latencyWindow = Mutex(LatencyWindow())
     let systemAccess: SystemPartitionAccess
-    /// The cluster version (see `ClusterLevel`) in the newest cluster map.
+    /// The cluster level (see `ClusterLevel`) in the newest cluster map.
     let knownLevel = Atomic(ClusterLevel.oldest)
 
     /// Opens the storage in the data directory and starts the core. The directory must belong to this node and cluster.
@@ -86,15 +86,15 @@ public final class Node: Sendable {
         }
     }
 
-    /// Records the cluster version of a new map, and passes it to the peer links.
+    /// Records the cluster level of a new map, and passes it to the peer links.
     func adopt(level: Int) {
         knownLevel.store(level, ordering: .relaxed)
         network.update(level: level)
     }
 
     /// Serves until the surrounding task is cancelled, then stops cleanly: other replicas take over the node's
-    /// leaderships, its operations finish, and only then do its links close. `transferLeadership` performs the first
-    /// step while clients are still served.
+    /// leaderships, its operations finish, and only then do its links close. `leave` performs the first step while
+    /// clients are still served.
     /// - Throws: if the peer port cannot be bound, or the clean stop fails (acknowledged writes are then in the
     ///   journal); `NodeReplaced` if the node must restart as a new member.
     public func run() async throws {

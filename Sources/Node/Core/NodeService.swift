@@ -6,7 +6,7 @@ public import KVReplication
 public protocol NodeService: BackupSource {
     /// The node's name in the configuration.
     var name: String { get }
-    /// The cluster version, as far as this node knows: see `ClusterLevel`.
+    /// The cluster level, as far as this node knows: see `ClusterLevel`.
     var level: Int { get }
     /// The maximum length in bytes of a value that a client may write.
     var maximumValueLength: Int { get }

@@ -13,7 +13,6 @@ struct BatchResponse: Sendable {
     private static let coalescingDelay: TimeAmount = .milliseconds(20)
 
     let items: [NamedOperation]
-    /// The name of this node.
     let nodeName: String
     let lease: MemoryLease
 

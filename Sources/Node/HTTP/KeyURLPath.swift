@@ -26,7 +26,8 @@ enum KeyURLPath {
 
 /// The limits on the length of request bodies and of the values in them, in bytes.
 struct BodyLimits {
-    /// The limit for one value, whether it is sent raw or inside a JSON body.
+    /// The limit for one ordinary value, whether it is sent raw or inside a JSON body. It never exceeds
+    /// `maximumJSONBytes`.
     let maximumValueBytes: Int
     /// The limit for a JSON body. JSON escaping makes a value longer, so a value that consists mostly of escapes may
     /// not fit, and must then be sent raw.

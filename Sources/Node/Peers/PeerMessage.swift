@@ -16,7 +16,8 @@ public enum PeerMessage: Sendable {
 public enum JournalMessage: Hashable, Sendable {
     /// Requests a `remembered` message.
     case query
-    /// The response to `query`: the last mark that the recipient announced to the sender, if any.
+    /// The last mark that the recipient announced to the sender, if any. It is sent on each new link, and in response
+    /// to `query`.
     case remembered(JournalMark?)
     /// The sender's journal is durable up to this mark.
     case reached(JournalMark)

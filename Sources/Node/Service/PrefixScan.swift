@@ -33,7 +33,7 @@ struct PrefixScan: Sendable {
     /// The position before the first page that was incomplete, and the error for that page.
     private typealias IncompletePage = (after: Key?, error: ServiceError)
 
-    /// The maximum number of deletes in flight, for all scans together.
+    /// The approximate limit on deletes in flight, for all scans together. A scan computes its share once per page.
     private static let concurrency = 256
     private static let retryInterval = Duration.milliseconds(50)
 

@@ -98,8 +98,8 @@ extension PeerHub {
     /// Pings on connections without recent output, and closes those without recent input.
     private func tick() {
         let now = NIODeadline.now()
-        // A delayed tick means that this process was paused. It proves nothing about the peers, whose messages may not
-        // have been read yet.
+        // A late tick means that this process was paused or busy. It proves nothing about the peers, whose messages may
+        // not have been read yet.
         let wasDelayed = now - tickedAt > TimeAmount(settings.silence / 2)
         tickedAt = now
         let (intervals, mayIdle) = (KeepAlive.Intervals(settings), level >= ClusterLevel.fewerIdlePings)

@@ -36,7 +36,6 @@ final class PeerLink {
     /// When the link went down; `nil` while it is up.
     var downSince: NIODeadline?
     var upSince: NIODeadline?
-    /// Whether the link's failure has been logged.
     var isFailureLogged = false
 
     init(_ address: PeerAddress, settings: PeerNetworkSettings) {

@@ -37,7 +37,7 @@ extension PeerMessage {
     /// A group of messages that keep their order, unless they are large or urgent.
     enum Flow: Hashable, Sendable {
         case partition(PartitionID)
-        /// The messages that belong to no partition: requests on behalf of clients, their responses, and journal marks.
+        /// All messages except replication messages: requests, their responses, notices and journal marks.
         case requests
     }
 

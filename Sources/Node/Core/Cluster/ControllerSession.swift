@@ -81,7 +81,6 @@ final class ControllerSession: Sendable {
         }
     }
 
-    /// Records that the heartbeat with the holdings was delivered.
     func markHoldingsDelivered(_ holdingsRecipient: UInt64?) {
         state.locked { state in
             guard let holdingsRecipient else { return }

@@ -25,7 +25,7 @@ struct ControllerTrust: Sendable {
 
     /// Records the ballot of an embedded controller, and returns whether no newer controller is known. Ballots order
     /// embedded controllers, so responses from two of them are not a conflict. The newest ballot is forgotten after
-    /// `silenceTimeoutMilliseconds`, because restoring the controller's voters from backups lowers their ballots.
+    /// `silenceTimeoutMilliseconds`, because restoring the voters' data directories from copies lowers their ballots.
     mutating func acceptBallot(_ ballot: Ballot, now: UInt64) -> Bool {
         if let newestElected, ballot < newestElected.ballot, now < newestElected.at + Self.silenceTimeoutMilliseconds {
             return false

@@ -79,7 +79,7 @@ struct HeartbeatExchange: Sendable {
         return heartbeat
     }
 
-    /// Applies the controller's reply to the core. Call it on the core's event loop.
+    /// Applies the controller's reply to the core. Call it within a turn of the core.
     func apply(_ reply: HeartbeatReply, to core: NodeCore) -> Step {
         let cluster = core.cluster
         if copyGuard.isCopy { return .ignored }
@@ -151,7 +151,7 @@ struct HeartbeatExchange: Sendable {
         }
     }
 
-    /// Installs the map of an accepted reply. Call it on the core's event loop.
+    /// Installs the map of an accepted reply. Call it within a turn of the core.
     /// - Returns: the identity to present to the map's nodes, which a recovery may change; `nil` if the map is older
     ///   than the recovery fence.
     func install(_ map: ClusterMap, in core: NodeCore) -> NodeIdentity? {

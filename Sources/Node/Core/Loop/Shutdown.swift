@@ -85,7 +85,6 @@ final class Shutdown {
         }
     }
 
-    /// Calls all remaining completions.
     func callCompletions() {
         for completion in transferCompletions + drainCompletions { completion() }
         (transferCompletions, drainCompletions) = ([], [])

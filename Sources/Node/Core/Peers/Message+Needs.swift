@@ -3,7 +3,7 @@ import KVReplication
 
 /// The properties of a replication message that the node checks before a state machine sees the message.
 extension Message {
-    /// The minimum cluster version for storing the message's contents; `nil` if all releases can read them.
+    /// The minimum cluster level for storing the message's contents; `nil` if all releases can read them.
     var requiredLevel: Int? {
         if case .register = self { return ClusterLevel.transactions }
         return membership?.isSized == true ? ClusterLevel.quorums : nil

@@ -2,7 +2,7 @@ import KVReplication
 import KVPeers
 
 /// A node's announcement of its own state to its peers. Each notice is encoded as an unsolicited reply, so that nodes
-/// can decode it at every cluster version. Releases that do not know its meaning drop it.
+/// can decode it at every cluster level. Releases that do not know its meaning drop it.
 enum PeerNotice {
     /// The node is shutting down: other replicas should take over its leaderships.
     case leaving

@@ -1,7 +1,7 @@
 import KVProtocols
 
 /// The keys of one partition whose records in the backend fail verification. A key is added when the scrub or a listing
-/// finds its record corrupt, and removed when the record is replaced. Confined to the core's thread.
+/// finds its record corrupt, and removed when the record is replaced or purged. Confined to the core's thread.
 ///
 /// Until a record is replaced, its version is treated as unknown, even if its header is readable. The partition's
 /// digest therefore differs from those of the other replicas. When the leader then compares versions key by key (a
@@ -11,7 +11,7 @@ struct CorruptKeys {
     static let limit = 4_096
 
     private(set) var keys: Set<Key> = []
-    /// The keys whose corrupt records have been replaced; at most `limit` keys.
+    /// The keys whose corrupt records have been replaced or purged; at most `limit` keys.
     private(set) var replaced: Set<Key> = []
 
     /// Adds a key. Returns `false` if the key is already present, or the limit is reached.

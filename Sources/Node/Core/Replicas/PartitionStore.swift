@@ -22,7 +22,7 @@ struct PartitionStore: ReplicaStore {
     let walkCount = WalkProgressCounter()
     /// The earliest time to log an unavailable backend again, in milliseconds of the storage's clock.
     private var nextLogAt: UInt64 = 0
-    /// The version that was saved when the replica was quarantined; `nil` if it is not quarantined.
+    /// The highest version that the replica had stored when it was quarantined; `nil` if it is not quarantined.
     private(set) var quarantine: Version?
     /// The last storage error in a non-throwing method. It is kept until the core has logged it.
     var failure: StorageError?

@@ -72,7 +72,7 @@ struct PendingOperation {
     {
         if case .rejected(.tooLarge) = outcome, case .transaction(let transaction) = operation {
             // A peer that sets `readLimit` can decode this rejection, even if this node has not learned of the new
-            // cluster version yet.
+            // cluster level yet.
             let canPeerDecode = transaction.readLimit != nil || level() >= ClusterLevel.transactionLimits
             return canPeerDecode ? outcome : .rejected(.overloaded)
         }

@@ -17,7 +17,7 @@ struct JournalHistory: Codable, Equatable {
 
     static let maximumStarts = 64
 
-    /// The starts, oldest first. Starts below cluster version 8 are not recorded.
+    /// The starts, oldest first. Starts below cluster level 8 are not recorded.
     private var starts: [Start] = []
     /// The evidence of a rollback, if any: a mark that a peer remembered but that this directory does not contain.
     var lost: JournalMark?

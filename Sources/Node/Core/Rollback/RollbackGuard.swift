@@ -119,7 +119,7 @@ final class RollbackGuard {
     }
 
     /// Records and logs that this node was rolled back. The evidence is saved even if the data directory is a copy from
-    /// before cluster version 8, because the peer's message proves that the cluster has reached that version.
+    /// before cluster level 8, because the peer's message proves that the cluster has reached that level.
     private func recordRollback(missingMark mark: JournalMark, reportedBy: NodeID) {
         history.lost = mark
         cluster.recordRollback(evidence: mark)

@@ -12,7 +12,7 @@ struct StartGate {
 
     private let startedAt: UInt64
     /// Whether the node need not be checked: a node that starts without a map has cast no votes, and below cluster
-    /// version 8 peers do not remember journal positions.
+    /// level 8 peers do not remember journal positions.
     private let isExempt: Bool
     private let siblings: Set<NodeID>
     private var unconfirmedPeers: Set<NodeID>

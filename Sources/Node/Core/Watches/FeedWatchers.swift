@@ -13,7 +13,6 @@ final class FeedWatchers {
     private var groups: [WatchScope: Group] = [:]
     /// Each watcher's index in its group.
     private var indexByWatcher: [Int: Int] = [:]
-    /// The number of watched prefixes, by prefix length.
     private var prefixCountByLength: [Int: Int] = [:]
 
     init(_ feed: WatchFeed) { self.feed = feed }

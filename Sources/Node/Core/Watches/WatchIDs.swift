@@ -81,6 +81,6 @@ private struct CursorEncoder: Sendable {
 }
 
 extension ClusterLevel {
-    /// The first cluster version at which nodes exchange watch checkpoints and change logs.
+    /// The first cluster level at which nodes exchange watch checkpoints and change logs.
     static let watchContinuity = 8
 }
