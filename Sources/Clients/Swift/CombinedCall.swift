@@ -6,8 +6,8 @@ internal import Synchronization
 /// A call that waits to be sent in a batch with other calls, and then waits for its result.
 final class CombinedCall: Sendable {
     enum Delivery: Sendable {
-        /// The call was not sent. The caller must send it in a separate request, and then release the slot, if there is
-        /// one.
+        /// The call has had no effect. The caller must send it in a separate request, and then release the slot, if
+        /// there is one.
         case sendIndividually(CallCombiner.Slot?)
         /// The call's result from the batch.
         /// - Parameter leader: the name of the node that leads the key's partition, if the result includes it.
@@ -32,7 +32,7 @@ final class CombinedCall: Sendable {
 
     var isWrite: Bool { operation.action != .get }
 
-    /// Encodes the operation. Fails if its JSON would exceed `maximumJSONBytes`.
+    /// Encodes the operation. Returns `nil` if its JSON would exceed `maximumJSONBytes`.
     init?(_ operation: BatchOperation, deadlines: (server: ContinuousClock.Instant, client: ContinuousClock.Instant))
         throws(StoreError)
     {

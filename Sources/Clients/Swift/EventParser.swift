@@ -13,7 +13,7 @@ package struct EventParser {
         }
     }
 
-    /// The maximum message length in bytes, which fits a 64 MiB value in base64.
+    /// The maximum length of a line, which fits a 64 MiB value in base64.
     package static let maximumLineBytes = 100 << 20
 
     private var line: [UInt8] = []

@@ -20,8 +20,8 @@ struct HTTPConnection: StoreConnection {
 
     /// Sends the request, and retries as long as the failed attempts cannot have had an effect.
     /// - Parameters:
-    ///   - combined: converts the batch result to the call's result, if the request's `operation` was sent in a batch
-    ///     with other calls.
+    ///   - combined: converts the batch result to the call's result, if the request's `batchOperation` was sent in a
+    ///     batch with other calls.
     ///   - read: converts the HTTP response to the call's result, or throws the response's error.
     func call<Result>(
         _ request: Request, combined: (BatchResult) -> Result? = { _ in nil },
@@ -163,7 +163,7 @@ struct HTTPConnection: StoreConnection {
         }
     }
 
-    /// Marks the address as failed in the routing state, unless any other server would have returned the same error.
+    /// Marks the address as failed in the routing state, but only if another server might not return this error.
     func recordServerFailure(_ error: StoreError, at address: ServerAddress) {
         guard ![.conflict, .invalid, .refused].contains(error.kind), !error.isCancelled,
             error.code != Reply.batchFullCode

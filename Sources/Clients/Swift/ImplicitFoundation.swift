@@ -1,4 +1,4 @@
-// This import keeps programs compiling that import only KVClient, but call Foundation's extensions such as
-// `localizedDescription`. Swift allows that if one of a program's libraries imports Foundation. This module does not
-// use Foundation, so static linking omits it.
+// A program that imports only KVClient may call Foundation's extensions, such as `localizedDescription`, because Swift
+// exposes the extensions in every module that a program's libraries import. This import keeps such a program compiling.
+// This module does not use Foundation, so static linking omits it.
 import Foundation

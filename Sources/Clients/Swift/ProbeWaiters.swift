@@ -10,7 +10,6 @@ final class ProbeWaiters: Sendable {
 
     private let state = Mutex(State())
 
-    /// The number of finished probes.
     var finishedCount: UInt64 { state.locked { $0.finishedCount } }
 
     func wakeAll() {

@@ -30,7 +30,7 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
     /// A human-readable description of the failure.
     public var message: String
     /// The store's stable error code, as listed in docs/reference/http.md. Empty if the store returned none, and
-    /// `cancelledCode` for a cancelled task.
+    /// `cancelled` for a cancelled task.
     public var code: String
     /// Whether a write may have taken effect, or still may. If `false`, nothing was written and nothing will be.
     public var mayHaveHappened: Bool

@@ -1,6 +1,5 @@
 /// The keys that a watch follows.
 package struct WatchTarget: Sendable {
-    /// A key or a prefix.
     package let keyOrPrefix: String
     package let isKey: Bool
     package let includesValues: Bool

@@ -30,7 +30,6 @@ struct TargetOptions: ParsableArguments {
             valueName: "duration"))
     var requestedTimeout: DurationArgument<Milliseconds>?
 
-    /// The request timeout in milliseconds.
     var timeoutMilliseconds: Int { requestedTimeout?.milliseconds ?? 5_000 }
 
     func validate() throws {

@@ -9,7 +9,6 @@ struct List: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "ls", abstract: "List keys in byte order.", aliases: ["list"])
 
-    /// The number of keys per request.
     static let keysPerPage = 1_000
 
     @OptionGroup var target: TargetOptions

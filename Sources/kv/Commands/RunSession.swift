@@ -26,11 +26,11 @@ struct RunSession: AsyncParsableCommand {
     @Option(help: .duration("The time until the keys expire after a crash, from 1s to 24h."))
     var ttl = DurationArgument<Seconds>(seconds: 10)
 
+    /// All positional arguments: the `key=value` pairs, followed by the command and its arguments.
     @Argument(
         help: ArgumentHelp(
             "Up to 1000 keys with values of up to 64 KiB, and after -- the command and its arguments.",
             valueName: "key=value"))
-    /// All positional arguments: the `key=value` pairs, followed by the command and its arguments.
     var words: [String] = []
 
     /// The command to run and its arguments, which follow `--`. They come from the raw command line, because

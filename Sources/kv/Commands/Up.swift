@@ -68,7 +68,6 @@ struct Up: AsyncParsableCommand {
         }
     }
 
-    /// The path of this binary.
     private static func executablePath() throws(CommandFailure) -> String {
         guard let path = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe") else {
             throw CommandFailure(.error, "cannot start the cluster: the path of the kv binary is unknown")

@@ -101,7 +101,6 @@ private struct WatchState {
     let hidesInternalRecords: Bool
     var initialKeys: InitialKeys?
     var command: EventCommand?
-    /// The position at which the next connection resumes.
     private(set) var resumePosition: String?
     private(set) var hasReceivedReset = false
     private var isInterrupted = false

@@ -33,7 +33,6 @@ final class ProgressBar {
         Terminal.write(Array("\r\u{1B}[K\(line(now - startedAt))".utf8), to: .error)
     }
 
-    /// Erases the line.
     func erase() {
         guard isDrawn else { return }
         isDrawn = false

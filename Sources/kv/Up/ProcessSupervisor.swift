@@ -18,7 +18,6 @@ struct ProcessSupervisor: Sendable {
 
     let spec: ProcessSpec
     let executable: String
-    /// Whether the process is restarted after a failure.
     let restartsOnFailure: Bool
     /// Returns whether the cluster has ever been healthy. Before the cluster is first healthy, a process that cannot
     /// run fails the whole command, because the configuration is most likely wrong.

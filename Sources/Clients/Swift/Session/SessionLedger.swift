@@ -2,8 +2,8 @@ internal import KVProtocols
 
 /// A session's state machine, without I/O or a clock. It decides which requests to send, and which keys are lost.
 ///
-/// Every step that a `markInFlight` method returns must be passed to `finish`. Until then, no other step begins for
-/// that key. An *idle* key has no step in flight.
+/// Every step that `beginPuts`, `beginRenewals` or `beginDeletes` returns must be passed to `finish`. Until then, no
+/// other step begins for that key. An *idle* key has no step in flight.
 struct SessionLedger: Sendable {
     typealias Instant = ContinuousClock.Instant
 

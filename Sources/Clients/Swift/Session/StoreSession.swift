@@ -82,7 +82,7 @@ public final class StoreSession: Sendable {
     /// writer's change appears only after the next renewal.
     public var lost: [LostKey] { keeper.readAfterExpiring { $0.lostKeys } }
 
-    /// Waits until `lostKeys` is not empty, and returns it.
+    /// Waits until `lost` is not empty, and returns it.
     /// - Returns: `nil` if the task is cancelled or the session has ended.
     public func waitForLoss() async -> [LostKey]? { await waitForLoss(onRenewal: {}) }
 

@@ -7,7 +7,7 @@ import KVRedisCommands
 /// Classifies a record whose key has a form that Redis databases use. See docs/maintainers/redis-internals.md.
 struct RedisRecord {
     enum Role {
-        /// The record that maps the database's numbered databases to their keys. A marker replaces it during a restore.
+        /// The record that maps each numbered database to its key prefix. A marker replaces it during a restore.
         case root
         /// A listener's last batch of writes and its replies, which keeps a resent batch from running twice.
         case deduplication

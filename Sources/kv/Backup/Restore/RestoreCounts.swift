@@ -39,8 +39,8 @@ struct RestoreCounts {
             + (rejected == 0 ? "" : ", \(rejected) rejected")
     }
 
-    /// Stops treating writes by other clients as a failure, by clearing `differingKeys` and `changedKeys`. The failure
-    /// message would advise the operator to overwrite those writes.
+    /// Clears `differingKeys` and `changedKeys`, so that writes by other clients no longer count as a failure.
+    /// Otherwise, the failure message would advise the operator to overwrite those writes.
     /// - Returns: messages that name the affected keys.
     mutating func acceptNewerWrites() -> [String] {
         let samples: [(keys: KeySample, text: String)] = [

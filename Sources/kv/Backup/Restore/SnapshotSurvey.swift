@@ -59,8 +59,8 @@ final class SnapshotSurvey {
 
     private func isSelected(_ key: Key) -> Bool { key.hasPrefix(keyPrefix) && partitions?.contains(key) != false }
 
-    /// The longest common prefix of all live keys; `nil` if there are no such keys. The restore lists only this prefix,
-    /// because a token that may write these keys may also list it.
+    /// The longest common prefix of all live keys; `nil` if there are no such keys. Without `--replace`, the restore
+    /// lists only this prefix, because a token that may write these keys may also list it.
     var commonPrefix: [UInt8]? {
         guard var bytes = commonPrefixBytes else { return nil }
         while !isUTF8(bytes) { bytes.removeLast() }

@@ -6,7 +6,6 @@ struct InternalRecordOptions: ParsableArguments {
     @Flag(
         name: .customLong("internal"),
         help: "Treat the internal records of Redis databases as ordinary keys. Changing them can corrupt a database.")
-    /// Whether `--internal` was given.
     var isRaw: Bool = false
 
     /// Whether a command that reads the keys with this prefix omits internal records. It does not if the prefix selects

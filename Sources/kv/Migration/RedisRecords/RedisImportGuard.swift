@@ -93,7 +93,7 @@ struct RedisImportGuard: ImportSource {
                     root: try await databases.root(of: database),
                     hasPages: overwrites ? try await databases.hasPages(database) : false)
             } catch let failure as CommandFailure where failure.httpStatus == 403 {
-                // Assume that there is no database, because a token that is restricted to a longer prefix may not read
+                // Assume that there is no database, because a token that is restricted to a longer prefix cannot read
                 // the database's records.
                 return TargetDatabase()
             }
