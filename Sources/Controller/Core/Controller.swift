@@ -169,7 +169,7 @@ public actor Controller {
     ///   node, `.notReady`.
     public func handOver(_ name: String) throws(ControllerError) { try core.transferLeadership(name) }
 
-    /// The same operation as `transferLeadership`, whose name and signature are released API, but with a result.
+    /// The same operation as `handOver`, whose name and signature are released API, but with a result.
     /// - Returns: `false` if the node was already transferring its leadership.
     package func transferLeadership(from name: String) throws(ControllerError) -> Bool {
         try core.transferLeadership(name)

@@ -91,7 +91,7 @@ final class RequestProxy: Sendable {
     private enum Event: Sendable {
         case responded(NodeEndpoint, NodeCaller.NodeResponse)
         case failed(NodeEndpoint, any Error)
-        /// The node has not responded within the retry delay.
+        /// The node has not responded within `hedgeDelay` plus the call's processing time.
         case hedgeDelayElapsed(NodeEndpoint)
     }
 

@@ -26,7 +26,7 @@ package final class RequestMetrics: Sendable {
     private let requestBodyBudget: MemoryBudget
     private let rows: Mutex<[RouteMetrics]>
 
-    /// - Parameter labels: the labels of the routes; `count` takes an index into them.
+    /// - Parameter labels: the labels of the routes; `recordRequest` takes an index into them.
     init(
         labels: [String], security: ServerSecurity, responseBudget: MemoryBudget = MemoryBudget(),
         requestBodyBudget: MemoryBudget = MemoryBudget()

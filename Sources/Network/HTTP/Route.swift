@@ -91,7 +91,6 @@ package struct Routes: Sendable {
         return (all[index], labelIndices[index])
     }
 
-    /// The routes with a fast path.
     var fastRoutes: [FastRoute] {
         zip(all, labelIndices).compactMap { route, labelIndex in
             route.fastPath.map { FastRoute(route: route, fastPath: $0, labelIndex: labelIndex) }

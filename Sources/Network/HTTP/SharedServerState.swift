@@ -42,7 +42,6 @@ final class SharedServerState: Sendable {
         readOnlyConnectionLimit = ConnectionLimit(limits.maximumConnections)
     }
 
-    /// Adds the headers that every response has.
     func addCommonHeaders(_ headers: inout HTTPFields, requestID: String) {
         headers.append(contentsOf: HTTPField.securityHeaders)
         headers.append(HTTPField(name: .date, value: dateHeader.value))

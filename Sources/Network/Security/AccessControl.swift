@@ -79,13 +79,13 @@ public final class AccessControl: Sendable {
     /// The report about this process's tokens that is sent to the controller.
     package var tokenReport: TokenReport { sources.locked { $0.report } }
 
-    /// Immediately applies the ledger with which the controller responded to `report`. Does no I/O.
+    /// Immediately applies the ledger with which the controller responded to `tokenReport`. Does no I/O.
     package func receive(_ ledger: TokenLedger?) {
         guard let ledger else { return sources.locked { $0.receive(nil) } }
         update { $0.receive(ledger) }
     }
 
-    /// Records that no controller has responded to `report`.
+    /// Records that no controller has responded to `tokenReport`.
     package func noteFailedReport() { sources.locked { $0.noteFailedReport() } }
 
     /// Applies the revocations in another node's ledger. New tokens in that ledger are ignored, because only the

@@ -62,7 +62,6 @@ public final class ClusterCertificates: Sendable {
         files = Mutex(try CertificateFiles(paths))
     }
 
-    /// Returns the earliest expiry time of the certificates.
     static func earliestExpiry(of certificates: some Sequence<NIOSSLCertificate>) -> Date {
         Date(timeIntervalSince1970: TimeInterval(certificates.map(\.notValidAfter).min() ?? 0))
     }

@@ -16,7 +16,6 @@ enum SecretFile {
         }
     }
 
-    /// Removes all permissions except the owner's.
     static func restrictToOwner(_ path: String) throws(SecurityError) {
         guard chmod(path, 0o600) == 0 else {
             throw SecurityError(path: path, "cannot set its mode to 0600; run the command as the file's owner")
@@ -27,7 +26,8 @@ enum SecretFile {
     /// owner and mode of the host's file, and Kubernetes links to root-owned files that are group- or world-readable.
     /// - Parameter user: the user that reads the file.
     /// - Returns: a warning for the operator if every user can access the file. The caller may still use the file.
-    /// - Throws: if this process cannot read the file, or if the file belongs to `user` and other users can read it.
+    /// - Throws: if this process cannot read the file, or if the file belongs to `user` (unless that is root) and other
+    ///   users can access it.
     static func checkKeyPermissions(_ path: String, user: uid_t = geteuid()) throws(SecurityError) -> String? {
         let file = try requireReadable(path)
         let isOwnedByUser = file.st_uid == user && user != 0

@@ -2,7 +2,7 @@ internal import KVSystem
 internal import NIOCore
 internal import Synchronization
 
-/// Tracks the open TLS connections that were established while only the currently trusted CAs were in use.
+/// Tracks the open TLS connections whose handshake used only CAs that are still trusted.
 final class TrustedConnections: Sendable {
     private struct Entry {
         let channel: any Channel

@@ -242,7 +242,7 @@ package final class EmbeddedCore {
             if clock.monotonic() - startedAt >= Self.takeoverBackoffMilliseconds {
                 nextTakeoverAt = clock.monotonic() + Self.takeoverBackoffMilliseconds
             }
-            // A revocation only means that this node lost an election, which is routine and not logged.
+            // A revocation is not logged, because its usual cause, a lost election, is routine.
             if persistence.revocationError == nil { logFailure(error) }
             return nil
         }

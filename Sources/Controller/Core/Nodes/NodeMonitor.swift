@@ -133,7 +133,6 @@ final class NodeMonitor {
         blockages[node] = nil
     }
 
-    /// Logs a change that the failure detector noticed.
     private func logChange(_ change: FailureDetector.Change) {
         switch change {
         case .failed(let node, let silentFor, let isFailing):

@@ -19,7 +19,7 @@ struct RolloutCheck {
     private let targetReplicaCount: Int
 
     /// The rollout status for the heartbeat's reply. `nil` unless the node has requested the status, or is being
-    /// removed. Such a node must stop accepting clients, because it is about to be rejected.
+    /// removed. A node that is being removed must stop accepting clients, because it is about to be rejected.
     static func status(for heartbeat: Heartbeat, _ view: ClusterView) -> Rollout.Status? {
         if view.state.node(named: heartbeat.name)?.isRemoving == true {
             return Rollout.Status(obstacle: "this node is being removed")

@@ -23,7 +23,6 @@ struct HealthHistory {
     /// Until this time, a configured node without a heartbeat is assumed to be a node that an operator is adding.
     let joinDeadline: Int
 
-    /// Starts an empty history.
     /// - Parameter lastMapChange: the map stored by an earlier process.
     init(_ settings: ControllerSettings, lastMapChange: ClusterMap?, now: Int) {
         leadershipGaps = LeadershipGaps(

@@ -62,8 +62,8 @@ struct ObservedFailures {
     /// Whether the failures belong to an outage that is over. They are still reported for a short time after the
     /// outage, in case a node is flapping.
     private static func hasEnded(_ series: Series, with outage: Int?, _ view: ClusterView) -> Bool {
-        // If no outage was recorded, treat the controller's start as the end of one, because an embedded controller
-        // often starts when an outage has ended.
+        // For failures with the cause `.leader` and no recorded outage, treat the controller's start as the end of an
+        // outage, because an embedded controller often starts when an outage has ended.
         guard let end = outage ?? (series.requests.cause == .leader ? view.startedAt : nil) else { return false }
         return series.lastAt <= end + postOutageMilliseconds && view.now >= end + 2 * postOutageMilliseconds
     }

@@ -32,7 +32,7 @@ enum RestoreReport {
         var partitions: Substring? { fields.first { $0.hasPrefix("partitions=") }?.trimmingPrefix("partitions=") }
 
         /// Whether this restore includes all partitions in `label`. The label of a long list is abbreviated with a
-        /// checksum, so two such labels match only if they are identical.
+        /// checksum, so it matches only an identical label.
         func includes(partitions label: Substring?) -> Bool {
             guard let partitions, partitions != label else { return true }
             guard let restoredRanges = Wording.parseRanges(in: partitions),
@@ -52,7 +52,8 @@ enum RestoreReport {
         }
 
         /// Whether this end record completes the restore that began with `start`. The two records can come from
-        /// different nodes, so the end record may be later either by its order in the log or by its timestamp.
+        /// different nodes, so neither their order in the log nor their timestamps alone are conclusive. It suffices
+        /// that the end record is the later one by either measure.
         func covers(_ start: RestoreRecord) -> Bool {
             start.prefix.starts(with: prefix) && includes(partitions: start.partitions)
                 && (event.id > start.event.id || time >= start.time)

@@ -31,7 +31,6 @@ struct Standby {
     private let clock: ControllerClock
     private var outage: ControllerOutage?
 
-    /// Creates a standby.
     /// - Parameter host: the name of the node that runs this standby; `nil` in a separate controller.
     init(host: String?, settings: ControllerSettings, clock: ControllerClock) {
         self.host = host

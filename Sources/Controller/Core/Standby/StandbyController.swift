@@ -13,7 +13,6 @@ package actor StandbyController {
 
     nonisolated package var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
-    /// Creates the standby and its queue.
     /// - Parameter controllerExecutor: the executor of the controller in this process, which is checked for stalls.
     init(
         host: String?, settings: ControllerSettings, watching controllerExecutor: QueueExecutor, logger: Logger,

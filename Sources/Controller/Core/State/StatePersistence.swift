@@ -10,8 +10,8 @@ protocol StatePersistence {
     func save(_ log: EventLog) throws(StorageError)
     /// Saves the result of a recovery.
     mutating func replace(_ state: ControllerState, map: ClusterMap) throws(StorageError)
-    /// Non-nil once this controller has lost its leadership, so that another controller may have taken over. The error
-    /// describes the outcome of the last write.
+    /// Non-nil once this object rejects all writes, because another controller may have taken over. The error describes
+    /// the outcome of the last write.
     var revocationError: ControllerError? { get }
 }
 
