@@ -31,6 +31,7 @@ public final class ConformanceStore {
         do {
             try requireEmpty()
         } catch {
+            // Do not call `destroy`: a store that is not empty may hold a user's data outside the directory.
             discard(isAllDataInDirectory: true)
             throw error
         }
@@ -78,8 +79,8 @@ public final class ConformanceStore {
     }
 
     /// Deletes the store and its directory.
-    /// - Parameter isAllDataInDirectory: whether all of the store's data is in the directory, so that removing the
-    ///   directory is enough. If not, `destroy` is called first.
+    /// - Parameter isAllDataInDirectory: whether to remove only the directory, which leaves any data outside it intact.
+    ///   If `false`, `destroy` is called first.
     func discard(isAllDataInDirectory: Bool = false) {
         if !isAllDataInDirectory, (try? backend.destroy()) == nil {
             // `destroy` failed because the case has closed or poisoned the store.

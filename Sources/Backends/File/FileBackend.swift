@@ -45,7 +45,7 @@ public final class FileBackend: StorageBackend {
     /// How many times a batch has started to overwrite former record files.
     let reuseCount = Atomic<UInt64>(0)
     let spareCount = Atomic<Int>(0)
-    /// The number of files that opening the backend skipped because they are not records.
+    /// The number of directory entries that opening the backend skipped because they are not records.
     private let ignoredFileCount: Int
 
     /// Opens the directory, removes the leftovers of an interrupted batch, and indexes the keys. O(number of keys).

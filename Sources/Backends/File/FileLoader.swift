@@ -41,7 +41,6 @@ struct FileLoader {
         for name in names { try directories.temporary.remove(name) }
     }
 
-    /// Tests whether the file system has the features that the backend needs.
     private func checkFileSystemFeatures() throws(StorageError) {
         let name = "probe-\u{E9}"
         do throws(StorageError) {
@@ -171,7 +170,7 @@ extension FileDirectories {
 }
 
 extension StorageError {
-    /// The error for a failed fsync.
+    /// The `.poisoned` error for a failed fsync.
     static func syncFailure(_ code: Int32, path: String) -> StorageError {
         let cause = StorageError.system(code, "", path: path).cause
         return StorageError(

@@ -3,7 +3,6 @@
 /// On ext4, overwriting a file takes less than half the CPU time and a third of the elapsed time of creating one file
 /// and freeing another (docs/maintainers/internals.md).
 struct SpareFiles {
-    /// The maximum number of spare files.
     static let maximumCount = 16_384
     /// The maximum disk usage of a spare file, in bytes. Larger files are removed, so that all spare files together
     /// take at most 128 MiB.
@@ -36,7 +35,6 @@ struct SpareFiles {
 
 /// The state that one batch passes to the next; batches never overlap.
 struct FileWriterState {
-    /// The number of the temporary file that was created last.
     private var lastFileNumber: UInt64 = 0
     var spares = SpareFiles()
 

@@ -5,7 +5,6 @@ import KVProtocols
 import Glibc
 
 extension LMDBEnvironment {
-    /// The database in which LMDB lists free pages.
     private static let freeListDatabase: MDB_dbi = 0
     /// The number of meta pages at the beginning of the file.
     private static let metaPageCount = 2

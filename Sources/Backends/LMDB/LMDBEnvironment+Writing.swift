@@ -74,7 +74,7 @@ extension LMDBEnvironment {
         mdb_reader_check(environment, nil)
     }
 
-    /// Commits, and updates the commit counters that readers check; see `begin`.
+    /// Commits, and updates the commit counters that readers check; see `beginRead`.
     private func commit(_ transaction: OpaquePointer?) throws(LMDBError) {
         begunCommitCount.add(1, ordering: .sequentiallyConsistent)
         atomicMemoryFence(ordering: .sequentiallyConsistent)

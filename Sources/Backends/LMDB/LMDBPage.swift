@@ -52,7 +52,7 @@ struct LMDBPage {
     }
 
     /// Parses the node at `index`.
-    /// - Parameter index: less than `count`. The page must satisfy `hasValidHeader`.
+    /// - Parameter index: less than `nodeCount`. The page must satisfy `hasValidHeader`.
     /// - Returns: `nil` if the node does not fit into the page.
     func node(_ index: Int, isBranch: Bool) -> Node? {
         let start = Int(load(LMDBPage.headerLength + 2 * index) as UInt16)

@@ -12,7 +12,6 @@ package struct BenchPlot {
         var values: [Double]
         var markerIndex: Int
         var isBaseline: Bool
-        /// The entry's tooltip.
         var tooltip: String
     }
 

@@ -83,7 +83,6 @@ struct BenchWorkload: Sendable {
         return chosen.sorted()
     }
 
-    /// The record that the store must hold for a key.
     func expectedRecord(_ index: Int) -> Record? { sequences[index] == 0 ? nil : record(index, sequences[index]) }
 
     /// The indexes of the keys that have no record.

@@ -7,7 +7,7 @@ import Synchronization
 /// The baseline for the file backend. It makes the minimal system calls for a durable store with one file per key, in
 /// the file backend's layout.
 final class RawFiles: BenchTarget {
-    /// The number of files in a batch at which one `syncfs` replaces an `fsync` of each file, as in the file backend.
+    /// The minimum number of files for which one `syncfs` replaces an `fsync` of each file, as in the file backend.
     private static let syncfsThreshold = 32
     static let headerAttributeName = "user.kv.record"
 

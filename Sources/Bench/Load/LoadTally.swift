@@ -18,7 +18,6 @@ package struct LoadTally: Sendable {
     package private(set) var failures: [String: Int] = [:]
     /// The number of operations that completed without failure in each second of the phase.
     package private(set) var completedPerSecond: [Int] = []
-    /// The number of operations sent, by server.
     package private(set) var sentPerServer: [Int]
     /// The number of operations that were scheduled within the phase, but for which no connection became free before
     /// the phase ended.

@@ -25,7 +25,6 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     private var connections: [LoadConnection<Dialect>] = []
     /// The connections that are waiting for the next scheduled operation, in an open loop.
     private var idleConnections = IdleConnectionQueue<Dialect>()
-    /// The number of operations in flight.
     private var inFlightCount = 0
     /// For each server, the time at which the worker's last connection to that server closed; `nil` while a connection
     /// is open.

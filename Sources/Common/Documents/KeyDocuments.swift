@@ -141,7 +141,7 @@ package struct BatchResultsDocument: Codable, Hashable, Sendable {
         package var title: String?
         package var detail: String?
         package var code: String?
-        /// The number of replicas that are known to have a failed write on disk.
+        /// If the write failed, the number of replicas that are known to have it on disk.
         package var acked: Int?
         package var outcome: String?
         /// The receipt that the client must send to renew or delete a session. Only in the response to `POST /session`.

@@ -86,7 +86,7 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     /// The number of times that a replica was quarantined as corrupt since the node started. This counter and
     /// `verificationMismatches` are absent until the node detects corruption.
     package var quarantines: UInt64?
-    /// The number of verified reads in which two replicas disagreed.
+    /// The number of confirmation rounds of verified reads in which this node's versions differed from the leader's.
     package var verificationMismatches: UInt64?
 
     /// Creates a document for a node about which nothing else is known.

@@ -35,7 +35,6 @@ package protocol StorageDisk: Sendable {
 /// The result of `StorageDisk.makeDirectory`.
 package enum DirectoryCreation {
     case created
-    /// The path already exists.
     case alreadyExists
     /// The parent directory does not exist.
     case parentMissing

@@ -28,8 +28,7 @@ struct CrashPlan {
     ) {
         self.model = model
         self.maximumStateCount = maximumStateCount
-        // After a kill, later moments come first: only the first of several equal disk images is checked, and the
-        // latest moment has the strictest requirements.
+        // After a kill, later moments come first, because among equal disk images they have the strictest requirements.
         moments = restartMoments.map { $0.reversed() } ?? Array(model.moments)
         killEvent = restartMoments?.lowerBound ?? 0
         maximumEventsPerMoment = isLong ? 40 : 10

@@ -12,7 +12,6 @@ final class SyncPausingObserver: TraceObserver {
     /// Whether one of the worker's two threads (the writer and the reader) has failed, in which case the other thread
     /// must no longer be paused.
     private var hasFailed = false
-    /// The number of syncs that were paused.
     private(set) var pausedSyncCount = 0
     private(set) var lastPausedSync = ""
 

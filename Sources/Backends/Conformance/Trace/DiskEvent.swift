@@ -16,7 +16,7 @@ enum DiskEvent {
     /// Swaps the names of two files or directories.
     case exchange(in: DiskObjectID, name: String, with: DiskObjectID, otherName: String)
     case remove(in: DiskObjectID, name: String)
-    /// A sync. Among the events before the index `covers`, it makes those durable that its barrier covers.
+    /// A sync. It makes an event durable if the event precedes the index `covers` and is within the barrier's scope.
     case sync(DiskBarrier, covers: Int)
     /// A progress report that the traced process wrote.
     case mark(ProgressMark)

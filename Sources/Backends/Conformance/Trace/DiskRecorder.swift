@@ -95,7 +95,6 @@ final class DiskRecorder: TraceObserver {
         append(.sync(barrier, covers: eventCountAtCallStart[call.thread] ?? trace.events.count))
     }
 
-    /// Records the creation of a file or directory.
     func appendCreation(_ directory: DiskObjectID, _ name: String, isDirectory: Bool, at path: String) {
         guard let identity = DiskRecorder.inodeID(path, followingLinks: !isDirectory) else {
             return recordGap("a new file disappeared before it could be inspected")
