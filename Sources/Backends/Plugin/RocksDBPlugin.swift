@@ -3,7 +3,7 @@ public import KVProtocols
 
 /// The backend type `rocksdb`: a plugin that is packaged separately, and whose library is found without configuration.
 public enum RocksDBPlugin {
-    /// The backend type in the configuration file, and the name in the library's table.
+    /// The backend type in the configuration file. The plugin library must declare the same type.
     public static let type = "rocksdb"
     /// The backend type that is recorded in the `FolderMarker` of a RocksDB data directory. Loading the same library
     /// with the type `plugin` writes the same marker.

@@ -17,7 +17,7 @@ enum DescribeEndpoint {
 
     private struct StoredRecord: Decodable {
         let key: String
-        /// `nil` for a page that does not exist.
+        /// The record's value; `nil` for a page of a Redis collection that the caller found not to exist.
         let value: Data?
     }
 
@@ -31,7 +31,7 @@ enum DescribeEndpoint {
         let type: String?
         let count: Int?
         let elements: [[String]]
-        /// The key of the page to fetch next to get more elements.
+        /// The key of the collection's next page, which the caller must read and send to get more elements.
         let needs: String?
         let inconsistent: Bool
     }

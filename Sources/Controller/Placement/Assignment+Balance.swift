@@ -2,11 +2,11 @@ public import KVProtocols
 
 extension Assignment {
     /// Returns the balanced assignment that is closest to `current`. Each partition's replicas are spread over as many
-    /// zones as possible, outer zones first, and replicas and preferred leaders are distributed by node weight. With
-    /// equal weights, the counts of any two nodes differ by at most one. Zones take precedence: where they leave no
-    /// choice, the counts can differ by more.
+    /// zones as possible, starting with the outermost level of nested zones. Replicas and preferred leaders are
+    /// distributed by node weight. With equal weights, the counts of any two nodes differ by at most one. Zones take
+    /// precedence: where they leave no choice, the counts can differ by more.
     ///
-    /// Moves no more replicas than necessary. Members that may not keep their replicas are not replaced here;
+    /// Moves no more replicas than necessary. Members that must give up their replicas are not replaced here;
     /// `repaired` does that. Choosing a move examines only the partitions of the nodes involved.
     public static func balanced(_ current: [[NodeID]], nodes: [PlacementNode], replicas: Int) -> [[NodeID]] {
         var rebalancer = Rebalancer(current, indexedNodes: IndexedNodes(nodes), replicas: replicas)
@@ -190,9 +190,9 @@ private struct Rebalancer {
         return nil
     }
 
-    /// Returns the leadership transfers that lead from `start` to the nearest node that leads too few partitions
-    /// compared with `start`. The search is breadth-first, and an edge goes from a partition's leader to each of its
-    /// other members.
+    /// Returns the shortest chain of leadership transfers from `start` to a node that leads too few partitions compared
+    /// with `start`. The search is breadth-first, and an edge goes from a partition's leader to each of its other
+    /// members.
     private func shortestPath(from start: Int) -> [Hop]? {
         var hopTo: [Hop?] = Array(repeating: nil, count: indexedNodes.nodes.count)
         var queue = [start]

@@ -93,7 +93,7 @@ struct IndexedNodes {
     }
 
     /// Returns the best node for another replica: the node with the least zone overlap with `members`, and among those,
-    /// the node with the lowest load for its weight.
+    /// the node with the fewest replicas for its weight.
     func bestAddition(to members: [Int], load: [Int], excluding excluded: [Int] = []) -> (node: Int, overlap: Int)? {
         var best: (node: Int, overlap: Int)?
         for node in nodes.indices

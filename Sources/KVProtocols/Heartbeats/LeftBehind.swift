@@ -20,6 +20,7 @@ package struct LeftBehind: Hashable, Sendable, Codable {
     /// Whether the evidence still applies. It expires when the node gets a new ID, when the witness is no longer a
     /// member, or when the node has taken part in a recovery. The evidence is never deleted, so a crash cannot leave it
     /// partly cleared.
+    /// - Parameter fence: the node's recovery fence, which is the lowest map epoch that it accepts after a recovery.
     package func applies(for node: NodeID, map: ClusterMap?, fence: UInt64) -> Bool {
         guard let map, node == self.node else { return false }
         let hasRecovered = fence > mapEpoch && map.epoch >= fence

@@ -18,8 +18,9 @@ struct ConnectionChannel: ServerChildChannel {
     let serverState: SharedServerState
     let fastRoutes: [FastRoute]
 
-    /// The maximum number of bytes that the OS buffers in addition to those in flight to the client. The value is low
-    /// enough that the server can see a slow client's progress, and so distinguish that client from a dead one.
+    /// The maximum number of unsent bytes that the OS buffers for a connection. Bytes in flight to the client do not
+    /// count. The value is low enough that the server can see a slow client's progress, and so distinguish that client
+    /// from a dead one.
     private static let unsentLowWatermark = 128 << 10
 
     /// Sets up the pipeline and starts the task that serves the connection. The task must start here, not in `handle`:

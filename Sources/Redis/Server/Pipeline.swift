@@ -38,8 +38,8 @@ final class Pipeline {
     private var subscriptionReportCount = 0
     /// Whether a write may have taken effect since the connection was last idle.
     private var mayHaveWritten = false
-    /// The encoded error for the rest of a failed pipeline. After a failure, the requests that the client sent without
-    /// waiting for that reply fail too.
+    /// The encoded error for the rest of a failed pipeline. When a request fails, the later requests that the client
+    /// sent without waiting for its reply fail too.
     private var rejection: Bytes?
     private var hasNewRejection = false
     private var isReadInFlight = false
@@ -173,7 +173,7 @@ final class Pipeline {
         (isAwaitingResult, isBlocked) = (true, requests[0].isBlocking)
         isReadInFlight = !requests.contains(where: \.mayWrite)
         let startedAt = listener.nowMicroseconds
-        // Capture the token name and address now, because the connection may have closed when the result arrives.
+        // Capture the token name and address now, because the connection may be closed by the time the result arrives.
         let auditIdentity: (token: String?, address: String)? =
             !isReadInFlight && requests.contains(where: FlushAudit.mayFlush)
             ? (listener.access == nil ? nil : session.user, listener.connections[session.id]?.address ?? "") : nil

@@ -52,7 +52,8 @@ struct EndpointProbe: Sendable {
                 throw CommandFailure(
                     .error, "\(endpoint.url) is not the base URL of a kv server; remove the path from --url or KV_URL")
             }
-            // A proxy may expose only some routes, so use the only endpoint even though it does not serve /health.
+            // A proxy may expose only some routes. If there is no other endpoint, use this one even though it does not
+            // serve /health.
             if !hasAlternatives, response.status < 500, ProblemDocument(response.body)?.code == nil { return endpoint }
             throw endpoint.failure(response, isWrite: false)
         }

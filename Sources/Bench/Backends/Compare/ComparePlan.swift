@@ -1,7 +1,7 @@
 package import KVProtocols
 import KVMeasure
 
-/// The settings of a comparison.
+/// The settings of a benchmark that compares backends.
 package struct ComparePlan: Codable, Sendable {
     /// The percentage of reads in the mixed workload.
     package var readPercent = 90
@@ -21,7 +21,8 @@ package struct ComparePlan: Codable, Sendable {
     }
 }
 
-/// The writes of a comparison. They depend only on the data, so every backend receives the same batches.
+/// The writes of a benchmark that compares backends. They depend only on the data set, so every backend receives the
+/// same batches.
 struct CompareBatches {
     private let keyCount: Int
     private let totalBytes: Int

@@ -22,9 +22,9 @@ package struct BootstrapProgress: Sendable {
 /// Decides when the founder, the first node of the configuration, may create a cluster.
 ///
 /// The founder waits for every configured node. A majority is not enough: the founder may have been wiped, and the
-/// nodes that hold the existing cluster may be the ones that are down. A cluster that has grown through joins can
-/// outlive all configured nodes. Once those are present, the founder therefore waits a little longer for heartbeats
-/// from such a cluster.
+/// nodes that hold the existing cluster may be the ones that are down. An existing cluster may also survive only on
+/// nodes that joined later and are not in the configuration. Once all configured nodes are present, the founder
+/// therefore waits a little longer for heartbeats from such a cluster.
 struct Founding {
     private var missingNodes: [String]
     private var isEligibleFounder: Bool

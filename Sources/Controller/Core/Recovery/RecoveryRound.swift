@@ -50,6 +50,7 @@ struct RecoveryRound {
     }
 
     /// Whether all nodes that are up have responded, or the round has timed out.
+    /// - Parameter senderNames: the nodes that have recently sent a heartbeat for this round's cluster.
     func isFinished(senderNames: [String], _ view: ClusterView) -> Bool {
         let timeout = view.settings.failAfterMilliseconds + 2 * view.settings.heartbeatMilliseconds
         if view.now - startedAt >= timeout { return true }

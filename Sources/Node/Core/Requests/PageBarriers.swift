@@ -6,8 +6,8 @@ import KVPeers
 /// scanned records are committed. Pages that were scanned with no message or write in between saw the same state, so
 /// they share their barriers.
 struct PageBarriers {
-    /// The barrier's timeout when disks are full. It is short because a barrier behind a value that no quorum has space
-    /// for never passes, while a prefix delete, which frees space, still needs the page.
+    /// The barrier's timeout when disks are full. A barrier never passes if it waits for a write that no quorum has
+    /// space for. The timeout is short because a prefix delete, which frees space, still needs the page.
     private static let fullDiskTimeoutMilliseconds: UInt64 = 500
 
     private var groups: [BarrierGroup] = []

@@ -1,8 +1,9 @@
 import KVProtocols
 
-/// The part of rule 7 that compares recent changes. Each member that participates in the sync reports its exact state
-/// at the time of its promise. Since then, only this leader has changed anything, and the leader's changes are either
-/// known to be chosen or in flight. Buckets whose differences remain unexplained are walked: compared key by key.
+/// The part of the protocol's rule 7 (sync) that compares recent changes. Each member that participates in the sync
+/// reports the exact state that it had at the time of its promise. Since then, only this leader has changed anything,
+/// and the leader's changes are either known to be chosen or in flight. Buckets whose differences the recent changes do
+/// not explain are walked: compared key by key.
 extension Leadership {
     mutating func compareRecentChanges(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let sync, case let others = sync.participants & ~ownBit, others != 0,

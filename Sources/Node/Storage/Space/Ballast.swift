@@ -98,8 +98,8 @@ public final class Ballast: Sendable {
                 let targetCount = targetFileCount(for: try disk.space(in: directory))
                 let half = targetCount / 2
                 let removed = names.dropFirst(keepsHalf ? half : 0).suffix(Ballast.filesPerStep)
-                // The shortage is recorded even if nothing is left to free, because a node that drops values must
-                // report a full disk.
+                // The shortage is recorded even if nothing is left to free, because a node that cannot store values
+                // must report a full disk.
                 shortageFlag.store(true, ordering: .relaxed)
                 if names.count - removed.count <= half { halfUsedFlag.store(true, ordering: .relaxed) }
                 guard !removed.isEmpty else { return false }

@@ -22,7 +22,8 @@ package enum Publication: Sendable {
         }
     }
 
-    /// The messages to deliver. A keyspace event has one for each enabled channel, keyspace and keyevent.
+    /// The messages to deliver. A keyspace event has one message for each of its two channels (`__keyspace` and
+    /// `__keyevent`) that is enabled.
     package var messages: [(channel: Bytes, message: Bytes)] {
         switch self {
         case .message(let channel, let message):

@@ -11,7 +11,7 @@ package struct LargeCommitLimits: Hashable, Sendable {
     /// The limits on the records and bytes that one request may read. The same limits apply separately to its writes.
     package var requestRecords: Int = 300_000
     package var requestBytes: Int = 160 << 20
-    /// The maximum size of each transaction.
+    /// The maximum size of each step, which is one of the transactions into which the group commit is divided.
     package var stepRecords: Int = 1_000
     package var stepBytes: Int = 1 << 20
     /// The number of compared and written records above which a group commit is divided, even if its writes would fit a

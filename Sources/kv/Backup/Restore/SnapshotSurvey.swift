@@ -60,14 +60,16 @@ final class SnapshotSurvey {
     private func isSelected(_ key: Key) -> Bool { key.hasPrefix(keyPrefix) && partitions?.contains(key) != false }
 
     /// The longest common prefix of all live keys; `nil` if there are no such keys. Without `--replace`, the restore
-    /// lists only this prefix, because a token that may write these keys may also list it.
+    /// lists only this prefix in the target, because any token that may write all these keys may also list their common
+    /// prefix.
     var commonPrefix: [UInt8]? {
         guard var bytes = commonPrefixBytes else { return nil }
         while !isUTF8(bytes) { bytes.removeLast() }
         return bytes
     }
 
-    /// Reads and verifies the rest of the snapshot.
+    /// Reads and verifies the rest of the snapshot. Excludes the Redis databases whose root record is the marker of an
+    /// unfinished restore.
     func read(_ source: RestoreSource) throws {
         while let frame = try source.next() { add(frame) }
         incompleteDatabases = Set(
