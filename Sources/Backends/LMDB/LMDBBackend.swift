@@ -102,7 +102,8 @@ public final class LMDBBackend: StorageBackend {
         var bytes = 0
         while let (lmdbKey, value) = found, LMDBLayout.isKey(lmdbKey, of: request.partition) {
             let key = LMDBLayout.decodeKey(lmdbKey)
-            // A start key that was truncated to the maximum key length may sort below the first requested key.
+            // The seek truncates `start` to the maximum key length, so the cursor may begin at a key that precedes the
+            // requested keys.
             guard key.hasPrefix(request.prefix) else { break }
             if let after = request.after, key <= after {
                 found = try cursor.next()

@@ -14,7 +14,7 @@ package struct ServerHealth: Decodable, Sendable {
     private var cluster: String
     private var peers: Peers?
     package var clusterID: String?
-    /// The node's name. Only nodes send this field and `controller`.
+    /// The node's name. A controller's response has neither this field nor the `controller` field.
     package var node: String?
     package var controller: String?
 

@@ -215,7 +215,8 @@ public final class KeyService: Sendable {
         // Without a key there is no partition to submit the transaction to.
         guard !transaction.keys.isEmpty else { return completion(.transacted(true, [])) }
         var transaction = transaction
-        // `TransactionRun` sets the read limit, because only that type checks whether the other nodes can parse one.
+        // `TransactionRun` sets the limit on the bytes that the transaction reads, because only `TransactionRun` checks
+        // whether the other nodes can parse such a limit.
         transaction.readLimit = nil
         TransactionRun(
             service: node, transaction: transaction, valueLimits: valueLimits, lease: lease,
@@ -271,7 +272,7 @@ public final class KeyService: Sendable {
         try rules.authorize(request.prefix, grant)
         let conditions = await node.status().conditions
         if let condition = conditions.first(where: { $0.code == .isolated || $0.code == .eventLoopBlocked }) {
-            // The controller tries the next node when it receives this code.
+            // If the controller forwarded this request, the code `.notReady` makes it try the next node.
             throw ServiceError(.notReady, "\(name) cannot serve watches: \(condition.message). Use another node")
         }
         let permit: StreamLimit.Permit

@@ -35,9 +35,9 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     /// Whether the connection accepts no more commands, and closes once the remaining replies are sent.
     private var isClosing = false
     private(set) var lastInputAt: UInt64 = 0
-    /// Detects the end of the client's current pipeline. It is set after a request has failed and during a shutdown,
-    /// because both take effect at the boundaries of pipelines: a failure rejects the rest of the pipeline, and a
-    /// shutdown lets it finish.
+    /// Detects the end of the commands that the client is currently pipelining. It is set after a request has failed
+    /// and during a shutdown, because both act on all of these commands: after a failure the remaining ones are
+    /// rejected, and a shutdown lets them finish.
     private var pipelineEndDetector: PipelineEndDetector?
     /// A (P)SUBSCRIBE that is delayed until the executor has received more of the earlier subscription changes. No
     /// further command is parsed until it has been handled.

@@ -93,8 +93,8 @@ struct ClusterTokens: TokenStore {
             do {
                 document = try await client.fetchDocument("/tokens", as: TokensDocument.self)
             } catch {
-                // A 401 means that the caller has revoked its own token. The controller has then already waited for the
-                // processes.
+                // A 401 means that the caller has revoked its own token. In that case, the controller has already
+                // waited for the processes to apply the change before it responded.
                 if error.httpStatus != 401 { Output.note("cannot check the progress of the change: \(error.message)") }
                 break
             }

@@ -10,7 +10,7 @@ struct PeerLink: Hashable {
 
 /// Tracks the members' heartbeats, and detects failed nodes and links.
 final class NodeMonitor {
-    /// The last report of a member whose event loop is blocked.
+    /// A member's last report that its event loop is blocked, and the time at which the report arrived.
     typealias Blockage = (condition: NodeCondition, at: Int)
 
     private(set) var detector: FailureDetector
@@ -62,7 +62,8 @@ final class NodeMonitor {
     /// Records a member's heartbeat.
     /// - Parameter hasJustStarted: whether the node's traffic counters were zero a moment ago.
     func recordHeartbeat(_ heartbeat: Heartbeat, hasJustStarted: Bool, now: Int) {
-        // Store the report before logging a change, because the event's message may quote the report's reasons.
+        // Store the heartbeat before logging a change, because the event's message may quote the heartbeat's health
+        // reasons.
         let previous: Heartbeat? = reports.updateValue(heartbeat, forKey: heartbeat.node)
         if heartbeat.settings == nil, previous?.settingsChecksum == heartbeat.settingsChecksum {
             reports[heartbeat.node]?.settings = previous?.settings

@@ -37,8 +37,8 @@ struct Vetting {
     /// - Parameter controllerMap: the controller's map, if it belongs to the cluster that is being recovered.
     init(_ round: RecoveryRound, senders: [Sender], controllerMap: ClusterMap?) {
         let request: RecoveryRequest = round.request
-        // Allow epochs above the plausible limit, because an earlier recovery, or the first round of this one, may have
-        // added its gap to an epoch at that limit.
+        // Allow epochs above the plausible limit. A recovery chooses an epoch far above the highest reported one, so an
+        // earlier recovery, or the first round of this one, may have exceeded that limit.
         let ceiling: UInt64 = max(CounterRange.plausibleLimit, max(round.fence, controllerMap?.epoch ?? 0) + 1 << 32)
         let candidates: [String: RecoveryRound.Response] = round.responses.filter { name, response in
             request.included.contains(name)

@@ -20,8 +20,9 @@ struct Candidacy: Sendable {
     var timesOutAt: UInt64
 }
 
-/// Rule 1: becoming the leader. A member without contact with a leader first requests pre-votes, which change no state.
-/// Once R members of each set have granted them, it durably raises its ballot and requests promises.
+/// Rule 1 of the replication protocol: becoming the leader. A member without contact with a leader first requests
+/// pre-votes, which change no state. Once a read quorum (R members of each member set) has granted them, the member
+/// durably raises its ballot and requests promises.
 extension PartitionMachine {
     /// Schedules the next request for pre-votes.
     /// - Parameter isFirstAttempt: whether this is the first attempt, for example after a leader has failed. The
@@ -143,8 +144,9 @@ extension PartitionMachine {
     mutating func handlePreVoteGrant(by from: NodeID, _ header: Header, in turn: inout Turn<some ReplicaStore>) {
         guard let current = candidacy, current.ballot == header.ballot else { return }
         guard current.phase == .preVoting else {
-            // The member's promise is still in transit: the grant is late, or it announces a large promise. Keep
-            // waiting, because a new ballot would only restart the transmission.
+            // The member's promise is still in transit: either this grant is late, or the member sent it to announce a
+            // promise that is slow to transmit because it carries a large transaction record. Keep waiting, because a
+            // new ballot would only restart the transmission.
             let deadline = turn.now + promiseTimeout
             candidacy?.timesOutAt = max(current.timesOutAt, deadline)
             return
@@ -209,8 +211,8 @@ extension PartitionMachine {
             }
             leadership?.resendSoon()
         case .ballot:
-            // A delayed pre-vote request is rejected if the member has since promised the very ballot that it
-            // announced. Ignore such a rejection.
+            // A member rejects a delayed pre-vote request if it has since promised the ballot in that request. Ignore
+            // such a rejection.
             guard rejection.promised > header.ballot || candidacy?.phase == .preVoting else { break }
             if let candidacy, candidacy.ballot == header.ballot {
                 self.candidacy = nil

@@ -24,7 +24,7 @@ enum DatabaseCommands {
         for number in 0..<CommandLimits.databaseCount where number == database ?? number {
             try context.keyspace.flush(number)
         }
-        // Record the flushes of scripts. Only scripts receive replies that are not encoded.
+        // Record the flush if a script ran it. `encodesReplies` is false only inside a script.
         if !context.encodesReplies { context.scriptFlushes.insert(database) }
         return .ok
     }

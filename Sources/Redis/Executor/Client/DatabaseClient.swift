@@ -14,8 +14,8 @@ package final class DatabaseClient {
         package var timeout: UInt64
         /// The maximum value length, which can rise with the cluster level.
         package var maximumValueBytes: Int { valueLimit() }
-        /// The size above which a message is sent in parts. It is larger than any message that a leader at cluster
-        /// level 8 can serve.
+        /// The size above which a message is sent in parts. Parts need cluster level 9, so this size exceeds that of
+        /// any message that a leader at level 8 can serve.
         package var maximumUndividedBytes: Int = 40 << 20
         private let valueLimit: @Sendable () -> Int
 
@@ -64,8 +64,8 @@ package final class DatabaseClient {
     /// The number of events received in each recent session. A poll may reach a deposed leader again, which then
     /// resends the events that were never acknowledged to it.
     private var earlierSessions: [(id: UInt64, receivedEvents: UInt64)] = []
-    /// The end of the previous leadership, from which polls ask the next leader to continue the keyspace events. See
-    /// `Poll.resumesAfter`.
+    /// The point at which the previous leader's leadership ended. Polls ask the next leader for all keyspace events
+    /// since that point. See `Poll.resumesAfter`.
     private var resumesAfter: EndedLeadership?
     /// When the next poll is due; `nil` while a poll is outstanding.
     private var nextPollAt: UInt64? = 0

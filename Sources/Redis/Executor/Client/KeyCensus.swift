@@ -19,8 +19,8 @@ package final class KeyCensus {
     private static let burstCost: Int = 100_000
     /// The fixed cost of a step, for its round trip and its scans of empty databases.
     private static let stepCost: Int = 1_000
-    /// The maximum cost of a count that is repeated for each INFO. The result of a more expensive count is cached. The
-    /// cache time is `cacheFactor` times as long as the cost above this limit takes at the rate `costPerMillisecond`.
+    /// A count that costs at most this much is repeated for each INFO. The result of a more expensive count is cached
+    /// for `cacheFactor` × (cost − this limit) / `costPerMillisecond` milliseconds.
     private static let uncachedCostLimit: Int = 20_000
     private static let cacheFactor: Int = 4
     /// How long INFO waits for a new count.
@@ -63,7 +63,7 @@ package final class KeyCensus {
         waiters.append((now + Self.refreshTimeout, completion))
     }
 
-    /// Makes the next `refresh` count again, however large the database was.
+    /// Makes the next `refresh` start a new count, even if the last count was expensive enough to be cached.
     package func invalidate() {
         (cachedUntil, lastCost) = (0, 0)
         countInProgress?.isOutdated = true

@@ -201,7 +201,7 @@ struct WaitList {
         }
     }
 
-    /// The waiters that belong to these senders, were woken too long ago, or are partly cancelled.
+    /// The waiters that belong to the listeners in `senders`, were woken too long ago, or are partly cancelled.
     func abandonedWaiters(by senders: Set<UInt64>, now: UInt64) -> [ID] {
         waiters.compactMap { id, waiter in
             let hasReservationExpired = waiter.wokenAt.map { now >= $0 + Self.reservationMilliseconds } ?? false
