@@ -2,9 +2,9 @@ public import KVProtocols
 import Synchronization
 
 extension FileBackend {
-    /// See `StorageBackend.apply`. Costs one fsync per record and one per directory. A large batch is made durable by
-    /// one sync of the whole file system, which takes longer if other processes write heavily to it. A wipe is atomic:
-    /// it begins with a durable marker, and opening the backend completes an interrupted wipe.
+    /// See `StorageBackend.apply`. Costs one fsync per record and one per directory. A large batch instead syncs the
+    /// whole file system once, which takes longer if other processes write heavily to it. A wipe is atomic: it begins
+    /// with a durable marker, and opening the backend completes an interrupted wipe.
     public func apply(_ batch: [StorageOperation]) throws(StorageError) {
         for operation in batch { try validate(operation) }
         try writerState.withLock { writerState throws(StorageError) in
@@ -201,8 +201,8 @@ extension FileBackend {
         }
     }
 
-    /// Renames a staged file to its final name. The replaced file gets the temporary name and becomes a spare, which a
-    /// later batch overwrites, if the file is reusable and the limit on spare files allows it.
+    /// Renames a staged file to its final name. If the replaced file is reusable and the limit on spare files allows
+    /// it, that file gets the temporary name and becomes a spare, which a later batch overwrites.
     private func moveIntoPlace(
         _ temporary: String, from directory: OpenDirectory, to target: OpenDirectory, _ name: UnsafePointer<CChar>,
         _ cleanup: inout PendingCleanup, spareCapacity capacity: Int

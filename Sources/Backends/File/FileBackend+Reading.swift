@@ -80,8 +80,8 @@ extension FileBackend {
         do throws(StorageError) {
             return try body()
         } catch {
-            // A file that is not in the index may remain. Poison the backend before readers can bypass the index again,
-            // so that they never read that file.
+            // The failed batch may have left a file that is not in the index. Poison the backend before readers can
+            // bypass the index again, so that they never read that file.
             if error.code == .poisoned { isPoisoned.store(true, ordering: .sequentiallyConsistent) }
             throw error
         }

@@ -17,7 +17,8 @@ final class SQLiteConnection: @unchecked Sendable {
     }
 
     let handle: OpaquePointer
-    /// The I/O methods that replace SQLite's own for this connection. They must outlive the connection.
+    /// The I/O methods that replace SQLite's own for this connection, so that extending the WAL index on a full disk
+    /// fails with an error instead of SIGBUS. They must outlive the connection.
     private let ioMethods: UnsafeMutableRawPointer?
     /// The cached statements, indexed by the query's raw value and prepared on first use.
     private var statements = [SQLiteStatement?](repeating: nil, count: SQLiteSchema.Query.allCases.count)
@@ -51,7 +52,7 @@ final class SQLiteConnection: @unchecked Sendable {
             throw error
         }
         handle = opened
-        // Only the write connection extends the WAL index.
+        // Only the write connection extends the WAL index, so only that connection needs the replacement methods.
         ioMethods = if case .writing = mode { kv_require_index_room(opened) } else { nil }
         sqlite3_extended_result_codes(handle, 1)
         setBusyTimeout(milliseconds: 5000)

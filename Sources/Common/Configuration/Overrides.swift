@@ -112,8 +112,8 @@ extension Overrides {
         }
     }
 
-    /// The index in `nodes` to which the node settings apply. Returns `nil` if no node is selected. In that case,
-    /// reports a problem if the given name is unknown or any node setting is overridden.
+    /// The index in `nodes` of the node to which the node settings apply. Returns `nil` if no node is selected. In that
+    /// case, reports a problem if `Overrides.node` is an unknown name, or if any node setting is overridden.
     private func nodeIndex(in root: JSONNode, _ problems: inout ProblemLog) -> Int? {
         guard case .array(let nodes) = root.member("nodes")?.value else { return nil }
         let names = nodes.map { node -> String? in

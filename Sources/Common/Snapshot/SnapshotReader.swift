@@ -1,8 +1,8 @@
 internal import FoundationEssentials
 internal import KVProtocols
 
-/// Reads a snapshot from the bytes that `read` returns, and verifies every frame, every record, and finally the counts.
-/// Not thread-safe. Holds one frame in memory. No input, however malformed, crashes the process.
+/// Reads a snapshot from the bytes that `read` returns, and verifies every frame, every record, and finally the totals
+/// in the trailer. Not thread-safe. Holds one frame in memory. No input, however malformed, crashes the process.
 public struct SnapshotReader {
     public let head: SnapshotHead
     private let input: FrameReader

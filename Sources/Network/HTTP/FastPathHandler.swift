@@ -247,7 +247,8 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private func sendResponse(_ response: PreparedResponse) {
         bodyLease = nil
         guard case .responding(let isHead) = state, channel?.isActive == true else { return }
-        // No other request begins while the response is being written. The channel may close during the write.
+        // `state` stays `.responding` until `didSend`, so no other request begins while the response is being written.
+        // The channel may close during the write, which changes `state`.
         let (shouldClose, status) = (
             closesAfterResponse || serverState.shutdownState.isShuttingDown, response.status.code
         )

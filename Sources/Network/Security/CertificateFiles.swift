@@ -40,7 +40,8 @@ struct CertificateFiles {
             outbound.certificateChain = sources
             outbound.privateKey = key
             httpClientConfiguration = outbound
-            // `PeerHub` checks that the peer has the name of the dialled node, whatever its address is.
+            // The host name is not verified, because `PeerHub` checks instead that the certificate was issued to the
+            // dialled node, whatever that node's address is.
             outbound.certificateVerification = .noHostnameVerification
             outbound.minimumTLSVersion = .tlsv13
             peerClientContext = try NIOSSLContext(configuration: outbound)

@@ -110,8 +110,8 @@ public struct ListRequest: Hashable, Sendable {
     public var values: Bool
     /// Whether to list only this node's own records, without contacting other nodes.
     public var localOnly: Bool
-    /// Whether the page may include uncommitted keys of the partitions that could not be listed, if a disk in the
-    /// cluster is full.
+    /// Whether the page may include uncommitted keys from the partitions that could not be listed. This takes effect
+    /// only while a disk in the cluster is full.
     package var acceptsUncommitted = false
 
     public init(prefix: [UInt8], after: Key?, limit: Int, values: Bool, localOnly: Bool) {
@@ -158,15 +158,15 @@ public struct WatchRequest: Hashable, Sendable {
     }
 }
 
-/// One batch of changes that a watch delivers to its listener, with the position to resume from.
+/// One batch of changes that a watch delivers to the watcher, with the position to resume from.
 public struct WatchReport: Sendable {
     /// Committed records, in order for each key. A tombstone with an expiry time marks a value that expired.
     public var changes: [ChosenChange] = []
-    /// Whether earlier changes may be missing, so that the listener has to list the existing keys. This is `true` once
-    /// at the beginning of a watch that does not resume an earlier one. Every write acknowledged afterwards will be
-    /// reported.
+    /// Whether earlier changes may be missing, so that the watcher has to list the existing keys. This is `true` once
+    /// at the beginning of a watch that does not resume an earlier one. Every write that is acknowledged after a reset
+    /// will be reported.
     public var isReset = false
-    /// The listener's position after this report.
+    /// The watcher's position after this report.
     public var cursor: WatchCursor
     /// Whether the watch is still catching up, or cannot follow one of its partitions.
     package var isBehind: Bool = false
@@ -185,7 +185,8 @@ public struct WatchReport: Sendable {
         guard index + 1 < changes.count, let transaction = changes[index].transaction,
             changes[index + 1].transaction == transaction
         else { return true }
-        // Two partitions can use the same version.
+        // A transaction is identified by a version, and two partitions can use the same version, so the partitions are
+        // compared too.
         let partitions = max(1, cursor.versions.count)
         return changes[index].key.partition(of: partitions) != changes[index + 1].key.partition(of: partitions)
     }
@@ -294,24 +295,25 @@ public struct NodeStatus: Hashable, Sendable {
     public var overlayBytes: Int
     /// The position up to which the journal is durable.
     public var journalDurable: UInt64
-    /// Counters since the start of the process. Their names consist of `a-z0-9_` and have no prefix.
+    /// Counters since the start of the process. Their names consist of `a-z0-9_` and lack the `kv_` prefix.
     public var counters: [Counter]
     /// Backend-specific statistics.
     public var backendMetrics: [Counter]
-    /// Metrics that can rise and fall. Their names consist of `a-z0-9_` and have no prefix.
+    /// Metrics that can rise and fall. Their names consist of `a-z0-9_` and lack the `kv_` prefix.
     public var gauges: [Counter]
     /// The problems in `reasons` that are also available in structured form: stalls, quarantined replicas and
     /// isolation.
     package var conditions: [NodeCondition] = []
     /// The duration of the longest disk stall in progress.
     package var stallMilliseconds: UInt64 = 0
-    /// The backend's own name (`BackendLabel.name`); `nil` means the same as `backend`.
+    /// The name that the backend gives itself (`BackendLabel.name`), which differs from its type only for a plugin;
+    /// `nil` means the same as `backend`.
     package var backendName: String?
     /// The space in the backend's files that it can reuse; at most `bytesOnDisk`.
     package var bytesReusable: UInt64 = 0
     package var histograms: [Histogram] = []
 
-    /// A histogram of durations since the start of the process. Its name has no prefix and no unit.
+    /// A histogram of durations since the start of the process. Its name lacks the `kv_` prefix and the unit.
     package struct Histogram: Hashable, Sendable {
         package var name: String
         package var help: String

@@ -18,7 +18,7 @@ public enum PeerCodecError: Error, Hashable, Sendable, CustomStringConvertible {
     case key(KeyError)
     /// This many bytes follow the last field.
     case trailingBytes(Int)
-    /// The peer uses another version of the protocol.
+    /// The peer uses an unsupported version of the protocol. The protocol version is the peer's cluster level.
     case protocolVersion(UInt16)
 
     public var description: String {

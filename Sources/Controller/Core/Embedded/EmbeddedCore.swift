@@ -142,7 +142,8 @@ package final class EmbeddedCore {
             peerClusterIDs[heartbeat.name] = heartbeat.cluster
         }
         if let recoveringCore {
-            // The recovering core's state may be stale, so it sends only the recovery's requests.
+            // The recovering core's state may be stale, so its reply is sent only if it carries a recovery request
+            // (`fence`).
             var reply = try recoveringCore.heartbeat(heartbeat)
             reply.ballot = .zero
             return reply.fence == nil ? MapRelay.noOpReply(heartbeat) : reply
@@ -155,8 +156,8 @@ package final class EmbeddedCore {
             system.recordPeerAddress(heartbeat)
         }
         // The founder, the node that creates the cluster, shares the first map with other nodes only after saving it.
-        // Otherwise a crash could make the founder lose a map that some nodes already have, and it could not make the
-        // remaining nodes wait for that map.
+        // Otherwise the founder could crash and forget a map that some nodes already have. The founder would then be
+        // unable to tell the nodes without that map to wait for it.
         let withholdsMap = founding.mayCreateCluster && heartbeat.name != name
         if let reply = MapRelay.reply(to: heartbeat, with: withholdsMap ? nil : seedMap ?? status.map) { return reply }
         guard founding.mayCreateCluster else { throw .notActive }

@@ -100,8 +100,8 @@ final class SystemPersistence: StatePersistence {
         try write(log.events(inSegment: segment), to: Self.eventRecordNumbers.lowerBound + Int(segment))
     }
 
-    /// Writes the map's seed as the partition's first content. A seed is valid only for the membership that it was
-    /// published with.
+    /// Writes the initial state that the cluster map carries (its `Seed`) as the partition's first content. A seed is
+    /// valid only for the membership that it was published with.
     private func writeSeed() throws(StorageError) -> Head {
         guard var map = system.status.map, map.system?.epoch == term.epoch, let seed = try Seed(in: map) else {
             throw revoke()

@@ -74,7 +74,7 @@ struct HealthReport {
 
     private func reasons(_ nodes: [NodeDocument], unavailable: Int) -> [Reason] {
         var reasons = splitReport.reasons() + SystemReport(view: view).reasons()
-        // A standby cannot know whether the missing nodes will return.
+        // A node that stands in for the controller cannot know whether the missing nodes will return.
         if view.settings.mode != .standIn {
             reasons += recovery.reasons(view, admission).map { Reason(.recoveryNeeded, $0) }
         }

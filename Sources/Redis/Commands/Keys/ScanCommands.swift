@@ -43,8 +43,8 @@ enum ScanCommands {
         return options.reply(found, next: next, context)
     }
 
-    /// Returns up to COUNT keys, and the position of the next call. Further pages are read to get past tombstones, so
-    /// that one SCAN call can list a small database.
+    /// Returns up to COUNT keys, and the position at which the next SCAN call continues. If tombstones leave a page
+    /// short, further pages are read, so that one SCAN call can list a small database.
     private static func nextKeys(_ options: ScanOptions, _ allowance: KeyWalk.ReadAllowance, _ context: CommandContext)
         throws -> (keys: [Bytes], next: Bytes?)
     {

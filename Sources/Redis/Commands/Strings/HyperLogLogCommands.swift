@@ -1,4 +1,4 @@
-/// PFADD, PFCOUNT and PFMERGE. They keep the string's expiry.
+/// PFADD, PFCOUNT and PFMERGE. A HyperLogLog is stored as a Redis string, and updating it keeps the key's expiry.
 enum HyperLogLogCommands {
     static let all: [Command] = [
         Command("pfadd", -2, .write, keys: .one, add),
@@ -16,8 +16,8 @@ enum HyperLogLogCommands {
         return .integer(1)
     }
 
-    /// PFCOUNT. Redis caches the result in the value. This command does not, because that would turn a read into a
-    /// replicated write.
+    /// PFCOUNT. Redis caches the result in the value. This command uses a count that is already cached there, but never
+    /// stores one, because that would turn a read into a replicated write.
     private static func count(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let entry: Entry? = try context.get(arguments[1], as: .string)
         if arguments.count == 2, let entry, let cached = try HyperLogLog.cachedCount(in: entry.payload) {

@@ -47,7 +47,7 @@ struct PrefixDeletion {
 
     private func count(hasDatabases: Bool) async throws -> Int {
         guard hasDatabases else { return try await request(prefix).delete(all: prefix.isEmpty, dryRun: true) }
-        // No ordinary key has this prefix. The request only checks the token's permissions.
+        // This request only checks the token's permissions: no ordinary key has the prefix followed by U+10FFFF.
         _ = try await request(prefix + "\u{10FFFF}").delete(all: false, dryRun: true)
         return try await InternalRecordFilter(reader: reader).count(prefix)
     }
@@ -56,8 +56,8 @@ struct PrefixDeletion {
         do {
             guard try await ignoringNoQuorum({ try await databases.hasPages(database) }) == true else { return }
         } catch let failure as CommandFailure where failure.httpStatus == 403 {
-            // The token has no permission to list the pages, so only the scan of the values below can find large
-            // collections.
+            // The token has no permission to list the collections' pages, so large collections can be found only by
+            // scanning the keys' values, as the code below does.
         }
         var count: Int = 0
         defer { deletedCount += count }
