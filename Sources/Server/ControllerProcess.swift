@@ -65,7 +65,8 @@ package struct ControllerProcess {
                 try Controller.metadataNames(in: backend)
             }
         }
-        // The state is small, so convert it synchronously. If that fails, the controller keeps its previous backend.
+        // If the configuration names another backend than the one that holds the state, convert the state now. It is
+        // small, so this is done synchronously. If the conversion fails, the controller keeps using the old backend.
         changer.attemptChange()
         let backend = changer.backend
         try ServerProcess.requireDurable(backend, type: configuration.backend.type, in: cluster)

@@ -46,7 +46,8 @@ extension LMDBEnvironment {
         } catch {
             guard !error.isUnreadable else { throw disableWrites() }
             if error.isMapFull { return false }
-            // LMDB finds corruption while it updates the free list, before it writes the meta page.
+            // If a commit finds corruption, it does so while it updates the free list, before it writes the meta page.
+            // The database is therefore unchanged.
             if error.isCorruption { throw error.storageError("cannot commit the batch", path: path) }
             // A transaction never overwrites pages in use, so running out of space before the meta page is written
             // leaves the database unchanged. If writing the meta page had failed, LMDB would reject the next

@@ -4,7 +4,8 @@ package import KVMeasure
 /// The results of a benchmark that measures backends against their baselines, which are raw calls to the backends'
 /// libraries.
 package struct BenchReport: Sendable {
-    /// The results of one contender (backend or baseline) in one cell, with one result per round.
+    /// The results of one contender (backend or baseline) in one cell (a combination of value size, mix and number of
+    /// writers), with one result per round.
     package struct Row: Sendable {
         package let cell: BenchCell
         package let contender: String

@@ -31,11 +31,12 @@ package struct BenchRunner: Sendable {
         self.directory = directory
     }
 
-    /// Returns the cells of one value size, in order, each with the index of its number of writers. Each cell uses the
-    /// store as the previous cell left it.
+    /// Returns the cells of one value size, in order. `part` is the index of the cell's number of writers in the sorted
+    /// `plan.writerCounts`. Each cell uses the store as the previous cell left it.
     private func cells(size: Int) -> [(cell: BenchCell, part: Int)] {
         BenchMix.allCases.filter(plan.mixes.contains).flatMap { mix in
-            // Each load cell starts with an empty store. The other mixes use the store that the last load cell filled.
+            // Each cell of the `load` mix starts with an empty store and fills it. The other mixes use the store that
+            // the last of those cells filled.
             plan.writerCounts.sorted().enumerated().map { (BenchCell(valueBytes: size, mix: mix, writers: $1), $0) }
         }
     }

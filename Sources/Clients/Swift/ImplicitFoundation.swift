@@ -1,4 +1,4 @@
-// A program that imports only KVClient may call Foundation's extensions, such as `localizedDescription`, because Swift
-// exposes the extensions in every module that a program's libraries import. This import keeps such a program compiling.
-// This module does not use Foundation, so static linking omits it.
+// Swift makes a module's extensions visible to a program if any of the program's libraries imports that module. A
+// program that imports only KVClient may therefore call Foundation's extensions, such as `localizedDescription`. This
+// import keeps such a program compiling. KVClient itself does not use Foundation, so static linking omits Foundation.
 import Foundation

@@ -47,7 +47,7 @@ extension StoreClient {
     }
 }
 
-/// The result of a listing, page by page. Each iteration sends new requests.
+/// The result of a listing, fetched page by page. Iterating over it again sends new requests.
 public struct Listing<Element: Sendable>: AsyncSequence, Sendable {
     public typealias Failure = StoreError
 

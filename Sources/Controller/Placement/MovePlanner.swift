@@ -70,7 +70,7 @@ public struct MovePlanner: Sendable {
         /// Whether an alarm prevents new moves. Moves in progress can still complete.
         public var isHalted: Bool
         package var space: SpaceBudget = .unlimited
-        /// The new members that have run out of disk space during a move, by partition.
+        /// By partition, the nodes that a move is adding as members and that have run out of disk space.
         package var outOfSpaceNodes: [Int: Set<NodeID>] = [:]
 
         public init(
@@ -91,7 +91,8 @@ public struct MovePlanner: Sendable {
         /// A member has failed, or the partition has too few members.
         case repair
         case drain
-        /// Rebalancing, which includes moves for another policy or a node that is about to be stopped.
+        /// Rebalancing. This includes moves that apply a changed replication policy, and moves that transfer leadership
+        /// away from a node that is about to be stopped.
         case rebalance
     }
 
@@ -121,7 +122,8 @@ public struct MovePlanner: Sendable {
     /// The maximum number of concurrent moves in which one node receives a replica. The same limit applies to sending.
     public let maximumMovesPerNode: Int
     /// The number of partitions that should move but have not started, as of the last call of `plan`. They wait because
-    /// of the concurrency limits, too few live members, a cluster that is not yet stable, or an alarm.
+    /// of the concurrency limits, too few live members, or an alarm. Moves that only even out the nodes' shares are not
+    /// counted while the cluster is not stable or an alarm is active.
     public var waitingCount: Int { waitingRepairs + waitingRebalances }
     /// The repairs and drains that wait for disk space, as of the last call of `plan`. `waitingCount` does not include
     /// them.

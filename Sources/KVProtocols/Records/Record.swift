@@ -136,8 +136,8 @@ public struct RecordHeader: Hashable, Sendable {
         var crc = Record.checksumBeforeValue(key, version, isTombstone: isTombstone, expiresAt)
         guard !isTombstone else { return crc.value == checksum ? record(value: []) : nil }
         guard value.count > RecordHeader.singlePassThreshold else {
-            // Copying a buffer into an array costs a third as much as filling the array in a closure, which looks up
-            // the array's type at run time.
+            // `Array(value)` costs a third as much as `Array(unsafeUninitializedCapacity:)` below, which looks up the
+            // array's type at run time.
             let copy = Array(value)
             crc.update(copy)
             return crc.value == checksum ? record(value: copy) : nil

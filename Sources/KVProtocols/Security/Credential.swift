@@ -15,7 +15,8 @@ package struct Credential: Hashable, Sendable {
     /// Determines how far the certificate's holder is trusted. HTTP ports, peer links, the controller and recovery all
     /// use this rule. O(members).
     /// - Parameters:
-    ///   - members: the nodes in the receiver's cluster map; empty if the receiver has no map.
+    ///   - members: the nodes in the cluster map of the receiver (the process that checks the certificate); empty if
+    ///     the receiver has no map.
     ///   - otherwise: returns the `Standing` of a name that is not in `members`, if the receiver has other information.
     package func standing(among members: [NodeInfo], otherwise: (String) -> Standing = { _ in .unknown }) -> Standing {
         let namedMembers: [NodeInfo] = members.filter { names.contains($0.name) }

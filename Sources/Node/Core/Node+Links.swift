@@ -28,10 +28,11 @@ extension Node {
     /// Whether clients should use other nodes, because this node can reach no peer and is not the leader of any
     /// partition.
     ///
-    /// Container platforms publish a node's name, or let connections through to the node, only once the node is ready.
-    /// A link therefore does not count as failed if the peer's name cannot be resolved. A missing inbound link counts
-    /// only if the controller reports that the peer has resolved this node's name and still cannot reach it. Otherwise
-    /// nodes would wait forever for each other to become ready.
+    /// Container platforms publish a node's name, or let connections through to the node, only once the node is ready,
+    /// and an isolated node is not ready. If every missing link were evidence of isolation, nodes would wait forever
+    /// for each other to become ready. A link is therefore ignored if the peer's name cannot be resolved. A missing
+    /// inbound link is evidence only if the controller reports that the peer has resolved this node's name and still
+    /// cannot reach this node.
     func isIsolatedFromPeers(_ report: CoreReport) -> Bool {
         guard report.connectedPeers.isEmpty, report.ledPartitions.isEmpty else { return false }
         let failures = network.failures

@@ -58,7 +58,8 @@ package enum StatusMapping {
     }
 
     /// Returns whether the transaction's comparisons were all true (`isCommitted`), and the outcomes of the operations
-    /// in the branch that ran.
+    /// in the branch that ran. If `isCommitted` is `false`, the `otherwise` branch ran, and its writes have taken
+    /// effect.
     /// - Throws: a `Problem` if the transaction was not applied, or its outcome is unknown.
     package static func results(
         of outcome: Outcome, to transaction: Transaction

@@ -36,7 +36,8 @@ public struct PartitionMachine: Sendable {
     /// an expired key uncommitted.
     package private(set) var lastEndedLeadership: EndedLeadership?
 
-    /// Whether this node, when it leads, has a second replica confirm versions. All members must understand `verify`.
+    /// Whether this node, when it leads, has a second replica confirm the versions of the records that it reads. All
+    /// members must understand the `verify` message.
     public var verifiesReads: Bool {
         get { replica.verifiesReads }
         set { replica.verifiesReads = newValue }
@@ -57,7 +58,8 @@ public struct PartitionMachine: Sendable {
         set { replica.fullNodes = newValue }
     }
 
-    /// Whether change logs pass from one leader to the next. All members must understand `predecessor`.
+    /// Whether change logs, which serve watches, pass from one leader to the next. All members must understand the
+    /// `predecessor` message.
     public var transfersLogs: Bool {
         get { replica.logTransfer.isEnabled }
         set { replica.logTransfer.isEnabled = newValue }
@@ -78,8 +80,9 @@ public struct PartitionMachine: Sendable {
         scheduleElection(now: now, isFirstAttempt: true)
     }
 
-    /// Applies the rules to one input. Cost: O(1) and a few lookups in the store, except for `.tick` (bounded by the
-    /// pending work) and pages of a walk (bounded by the page size).
+    /// Applies the protocol's rules to one input. Cost: O(1) and a few lookups in the store, except for `.tick`
+    /// (bounded by the pending work) and inputs that process one page of a key-by-key comparison of replicas (bounded
+    /// by the page size).
     public mutating func step(_ input: Input, in turn: inout Turn<some ReplicaStore>) {
         switch input {
         case .message(let from, let header, let message):

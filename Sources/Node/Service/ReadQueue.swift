@@ -4,8 +4,8 @@ internal import KVSystem
 internal import Synchronization
 
 /// Limits the concurrency of reads whose size is unknown until they have been loaded. Further reads wait in arrival
-/// order, but a read is passed over while its read-only token has used up its share of the slots (see `PoolShares`).
-/// The server's connection limit bounds the number of waiting reads.
+/// order. A read from a client with a read-only token is skipped for as long as that token has used up its share of the
+/// slots (see `PoolShares`). The server's connection limit bounds the number of waiting reads.
 final class ReadQueue: Sendable {
     private struct Waiter {
         /// The waiter's number in arrival order.

@@ -44,8 +44,8 @@ extension NodeStorage {
 
     package var prefetcher: Prefetcher { view.prefetcher }
 
-    /// Returns whether the key's version, or its record if `value` is set, can be read without waiting for a slow
-    /// backend. If not, a reader thread starts to fetch the version or record; see `Prefetcher.takeMisses`.
+    /// Returns whether the key's version, or its whole record if `value` is `true`, can be read without waiting for a
+    /// slow backend. If not, a reader thread starts to fetch the version or record; see `Prefetcher.takeMisses`.
     package func prefetch(_ partition: PartitionID, _ key: Key, value: Bool, lane: ReadLane) -> Bool {
         view.prefetch(partition, key, value: value, lane: lane)
     }

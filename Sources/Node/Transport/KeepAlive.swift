@@ -4,7 +4,8 @@ internal import NIOCore
 ///
 /// In a large cluster most connections carry no messages, and their pings dominate an idle node's CPU time. On such an
 /// *idle* connection, the dialing side pings just often enough to prevent a timeout, and the accepting side pings only
-/// rarely. A failed peer is still detected within `timeout`, on the connection that the peer dialed.
+/// rarely. A node still detects a failed peer within `timeout`, because the peer's pings stop on the connection that
+/// the peer dialed.
 struct KeepAlive {
     enum Action { case none, ping, idlePing, largePings, close }
 
@@ -72,8 +73,8 @@ struct KeepAlive {
         if isIdle, !isDialer {
             return !wasIdle || now - sentAt >= intervals.idleAcceptorPingInterval ? .idlePing : .none
         }
-        // A route can change while a connection is open, and small messages would not reveal that the new route has a
-        // wrong MTU.
+        // Repeat the large pings, which detect a wrong MTU. A route can change while a connection is open, and small
+        // messages would not reveal that the new route has a wrong MTU.
         if isDialer, mayIdle, isIdleRound, now - largePingsSentAt >= intervals.largePingInterval {
             largePingsSentAt = now
             return .largePings

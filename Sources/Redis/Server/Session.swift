@@ -95,7 +95,7 @@ final class Session {
         }
     }
 
-    /// Applies a response to the session's state, and returns the encoded reply.
+    /// Applies the leader's response to the session's state, and returns the encoded reply for the client.
     func complete(_ request: Request, with response: Response) -> Bytes {
         if case .watch(let keys) = request.body {
             if case .versions(let versions) = response {
@@ -142,8 +142,8 @@ final class Session {
 
     private func reject(_ arguments: [Bytes], _ error: CommandError) -> Action {
         let name = arguments[0].keyword
-        // These are lines of an HTTP request. Close the connection, because a web page can make a browser post commands
-        // to this port.
+        // "POST" and "Host:" begin lines of an HTTP request. Close the connection, because a web page can make a
+        // browser post commands to this port.
         if name == "post" || name == "host:" { hasQuit = true }
         guard transaction.isOpen else { return reply(error.reply) }
         guard name == "exec" else {

@@ -16,7 +16,8 @@ struct PartitionDownload {
 
     /// Downloads one partition.
     /// - Parameter progress: receives the number of records that the current attempt has fetched.
-    /// - Returns: the pages, and the ballot counter (the first component) of the partition's current versions.
+    /// - Returns: the backup pages, and the ballot counter (the first component) of the versions that the partition
+    ///   currently assigns.
     func fetch(_ partition: Int, progress: (UInt64) -> Void) async throws -> (pages: PageSpool, counter: UInt64?) {
         var cause = ""
         for _ in 0..<Self.maximumAttempts {

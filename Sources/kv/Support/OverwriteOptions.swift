@@ -3,8 +3,8 @@ import FoundationEssentials
 import Glibc
 import KVEssentials
 
-/// The `--force` flag of commands that write a file and that scripts run repeatedly with the same file name. These
-/// commands replace their own earlier output even without the flag.
+/// The `--force` flag of commands that write a file. Scripts run these commands repeatedly with the same file name, so
+/// the commands replace their own earlier output even without the flag.
 struct OverwriteOptions: ParsableArguments {
     private static let maximumFileBytes: Int = 4 << 20
 

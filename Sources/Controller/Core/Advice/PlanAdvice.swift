@@ -25,8 +25,8 @@ package struct PlanAdvice {
         }
     }
 
-    /// Those of the plan's nodes to stop that are no longer in the cluster map. They are listed by ID, as in `node 3`,
-    /// and are recognized by the space, which a node name never contains.
+    /// The entries of `plan.nodesToStop` that are no longer in the cluster map. The plan lists such a node by ID, as in
+    /// `node 3`. The space character identifies these entries, because a node name never contains one.
     private var unnamedNodes: [String] { plan.nodesToStop.filter { $0.contains(" ") } }
 
     /// A note that explains `unnamedNodes` to the operator; `nil` if there are none.

@@ -2,8 +2,8 @@ import KVDocuments
 import KVProtocols
 import Logging
 
-/// Merges the token ledgers (the access tokens and their revocations) of all processes, distributes the result, and
-/// tracks which processes have applied it.
+/// Merges the token ledgers (the access tokens and their revocations) of all processes (the nodes and a separate
+/// controller), distributes the result, and tracks which processes have applied it.
 struct TokenDistributor {
     private let store: StateStore
     /// The ledger merged from the processes' reports. It is available while the controller's state is lost or

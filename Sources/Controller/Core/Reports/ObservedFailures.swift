@@ -4,8 +4,8 @@ import KVProtocols
 
 /// The requests that keep failing although `ClusterHealth` expects them to work.
 ///
-/// Use this only for status reports, never for decisions. Starting a move or changing a node's readiness would remove
-/// the traffic that provides the evidence.
+/// Use this only for status reports, never for decisions. A decision such as starting a move or marking a node as not
+/// ready would stop the failing requests, which are the only evidence of the problem.
 struct ObservedFailures {
     /// A series of failed requests, with times in milliseconds of the controller's monotonic clock.
     private struct Series {
@@ -15,8 +15,8 @@ struct ObservedFailures {
         let lastAt: Int
     }
 
-    /// How long failures must last before they are reported: longer than the default timeout plus a failover, but short
-    /// enough for a report within 10 s.
+    /// How long failures must last before they are reported: longer than the default request timeout plus a failover,
+    /// but short enough for a report within 10 s.
     private static let minimumDurationMilliseconds: Int = 8_000
     /// How long requests continue to fail after an outage has ended, while leaders are elected.
     private static let postOutageMilliseconds: Int = 2_000

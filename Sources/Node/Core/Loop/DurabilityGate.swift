@@ -2,8 +2,8 @@ import KVProtocols
 import KVReplication
 import NIOCore
 
-/// Holds acknowledgements back until the journal is durable up to their position. This is the one place that enforces
-/// "acknowledge only after fsync".
+/// Holds each acknowledgement back until the journal is durable up to the journal position that it depends on. This is
+/// the one place that enforces "acknowledge only after fsync".
 struct DurabilityGate {
     struct HeldMessage {
         let position: UInt64

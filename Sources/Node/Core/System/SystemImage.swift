@@ -2,7 +2,8 @@ import FoundationEssentials
 import KVProtocols
 import KVStorage
 
-/// The content of the system partition, and its format in the node's metadata.
+/// The content of the system partition, which replicates the embedded controller's state, and its format in the node's
+/// metadata.
 ///
 /// A metadata value holds at most 1 MiB, so each record is stored in parts. Successive versions of a record alternate
 /// between two sets of metadata names. The header lists the current set of each record and is journaled last, so a
@@ -23,7 +24,7 @@ struct SystemImage {
         var entries: [Entry] = []
     }
 
-    /// The key of each record number, in ascending order.
+    /// The only keys that the partition can store, in ascending order. A record's number is the index of its key.
     static let keys = (0..<SystemRequest.maximumRecords).map { Key(unchecked: [UInt8(ascii: "a") + UInt8($0)]) }
     private static let headerName = "system"
     private static let partBytes = 512 << 10

@@ -7,8 +7,9 @@ final class PendingWatchPoll {
     /// Once a response reaches these limits, it takes no changes from further partitions.
     private static let maximumChanges: Int = 1_000
     private static let maximumBytes: Int = 1 << 20
-    /// How long to gather changes into one response, because the polling node sends its next poll immediately. Clients
-    /// that wait for a lock watch without values and get the shorter interval, because any delay slows a lock handover.
+    /// How long to gather changes into one response. Without this delay, each change could cost a poll, because the
+    /// polling node sends its next poll immediately. Watches without values get a shorter interval: clients use them to
+    /// wait for a lock, and any delay slows a lock handover.
     private var gatherMilliseconds: UInt64 { values ? 5 : 1 }
 
     /// The watched partitions, each with the position up to which its changes have been examined. A position also

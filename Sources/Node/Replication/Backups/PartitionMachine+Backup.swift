@@ -8,7 +8,7 @@ extension PartitionMachine {
     /// The most bytes that a scan queues for its client before it fails with `.overflowed`.
     package static let maximumBackupQueueBytes = 64 << 20
 
-    /// The ranks of the active scans.
+    /// The priorities of the active scans, which decide which scan is dropped when a node has too many.
     package var backupRanks: [BackupRank] { replica.backups.activeRanks }
 
     package mutating func dropBackup(_ rank: BackupRank) { replica.backups.drop(rank) }

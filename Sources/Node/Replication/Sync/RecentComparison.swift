@@ -1,8 +1,8 @@
 import KVProtocols
 
-/// The first step of a sync: the participants list their recently changed keys, and the leader compares their versions
-/// of those keys. Only the buckets that still differ without the listed keys then have to be compared key by key
-/// (walked).
+/// The first step of a sync: the participating members list their recently changed keys, and the leader compares their
+/// versions of those keys. The leader then subtracts the listed keys from each member's digest. Only the digest buckets
+/// that still differ have to be compared key by key (walked).
 struct RecentComparison: Sendable {
     /// The digest and versions that a participant has reported so far.
     struct ReportedVersions: Sendable {
@@ -83,7 +83,7 @@ struct RecentComparison: Sendable {
     }
 
     /// Subtracts the listed keys from each participant's digest. Returns the participants' versions of those keys in
-    /// ascending key order, and the buckets in which the participants differ in other keys.
+    /// ascending key order, and a bit mask of the buckets whose digests still differ after the subtraction.
     func subtractListedKeys(in buckets: UInt64, seed: UInt64) -> (listed: [Sync.KeyVersions], differing: UInt64) {
         let keys = listedKeys ?? []
         let members = reports.keys.sorted()

@@ -77,6 +77,8 @@ struct UnseenChanges: Sendable {
     private var ballot = Ballot.zero
 
     /// Adds a version to `versions`. Returns `false` if there are too many to remember.
+    /// - Parameter completeAfter: the version after which the node's list of recent changes is complete. Versions up to
+    ///   it are dropped when `versions` is full.
     mutating func addVersion(_ version: Version, completeAfter: Version) -> Bool {
         if versions.count >= Self.maximumVersions { versions.removeAll { $0 <= completeAfter } }
         guard versions.count < Self.maximumVersions else {

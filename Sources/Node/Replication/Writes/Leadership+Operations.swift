@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Implements protocol rules 3 to 6: when a client's operation may be evaluated, and when the leader may respond. The
-/// leader *knows* a key once it has established that the key's chosen record is in its store.
+/// Implements rules 3 to 6 of docs/maintainers/protocol.md: when a client's operation may be evaluated, and when the
+/// leader may respond. The leader *knows* a key once it has established that the key's chosen record is in its store.
 extension Leadership {
     mutating func submit(
         _ id: UInt64, _ operation: Operation, wallMilliseconds: UInt64, of replica: inout ReplicaState,
@@ -72,8 +72,8 @@ extension Leadership {
         apply(decision, to: waiting, key, current: current, of: &replica, in: &turn)
     }
 
-    /// Whether a single-key write has to wait, either for a transaction or behind operations that are waiting for the
-    /// key's writes in flight to finish.
+    /// Whether a single-key write has to wait. It waits if a transaction has locked or reserved the key, or if earlier
+    /// operations are already waiting for the key's in-flight writes to finish.
     private func mustWriteWait(_ key: Key) -> Bool {
         isLocked(key) || keyReservation.contains(key) || waiters.hasParked(on: key) && proposals.isInFlight(key)
     }

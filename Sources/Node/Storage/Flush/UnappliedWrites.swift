@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Tracks the values that are listed in large transaction records, but that have not been written to the journal as the
-/// records of their keys yet.
+/// Tracks the values that large transaction records contain, but that have not yet been written to the journal under
+/// their own keys.
 ///
 /// A node with a full disk reserves space for these values, so that it finishes the transactions that it has begun
 /// before it begins others. The list is not persistent: a restarted node counts only the transaction records that it

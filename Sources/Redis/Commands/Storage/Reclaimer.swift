@@ -1,7 +1,8 @@
 import KVProtocols
 
-/// Deletes the records that reclaim tasks refer to, in bounded steps. Its position in the task queue is only an
-/// optimization: a new `Reclaimer` finds the same garbage, except for `UnrecordedGarbage`.
+/// Deletes the garbage records that reclaim tasks refer to, in bounded steps. Its position in the task queue is only an
+/// optimization: a new `Reclaimer` finds the same garbage again, except for `unrecordedGarbage`, whose tasks exist only
+/// in memory.
 package struct Reclaimer {
     private static let recordsPerStep = 500
     private static let bytesPerStep = 2 << 20
@@ -10,7 +11,7 @@ package struct Reclaimer {
     /// The position in the task queue: all tasks up to this key have been processed or deleted. `nil` before the first
     /// task.
     private var lastTaskKey: Key?
-    /// The key of the task in progress, and in `reach` the key up to which its records are deleted.
+    /// The key of the task in progress, and the key up to which that task's records have been deleted (`reach`).
     private var progress: (task: Key, reach: Key)?
 
     package var unrecordedGarbage = UnrecordedGarbage()
@@ -27,8 +28,8 @@ package struct Reclaimer {
     /// `Reclaimer` too.
     package mutating func step(in keyspace: Keyspace) throws -> Bool {
         guard try !keyspace.isBeingRestored() else {
-            // A restore may write a task before the head that refers to the task's records, and may put former garbage
-            // back in use.
+            // A restore may write a task before it writes the collection head that still uses the task's records. It
+            // may also put former garbage back in use.
             self = Reclaimer()
             return false
         }
@@ -121,8 +122,8 @@ package struct Reclaimer {
         case notDue(until: UInt64)
     }
 
-    /// Checks whether a task's records are really garbage. A restore can bring back the head or root that refers to
-    /// them, or shift the head's expiry.
+    /// Checks whether a task's records are really garbage. A restore can bring back the collection head or the
+    /// database's root record that refers to them, or change the collection's expiry.
     private func classify(_ task: ReclaimTask, in keyspace: Keyspace) throws -> TaskStatus {
         switch task.kind {
         case .space: return try keyspace.root().spaceIDs.contains(task.id) ? .obsolete : .garbage

@@ -43,8 +43,8 @@ package struct WriteSet {
         }
     }
 
-    /// Reads the steps that the marker lists as not yet applied. A part never changes, so any copy of a part is
-    /// current.
+    /// Reads the steps that the marker lists as not yet applied. A part never changes, so `source` cannot return an
+    /// outdated version of it.
     /// - Throws: `CorruptPart`, or the errors of the source.
     package init(_ marker: WriteSetMarker, in layout: KeyLayout, from source: any RecordSource) throws {
         id = marker.id

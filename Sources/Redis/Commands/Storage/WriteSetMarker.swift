@@ -1,13 +1,16 @@
-/// A marker that replaces the root record while a `WriteSet` is staged or applied. Every transaction of an executor
-/// compares the root, so no unrelated transaction can succeed while the marker is stored.
+/// A marker that replaces a Redis database's root record while a `WriteSet` is staged or applied. Every transaction of
+/// an executor requires the root record to be unchanged, so no unrelated transaction can succeed while the marker is
+/// stored.
 package struct WriteSetMarker: Hashable, Sendable {
-    /// The header of a root with one numbered database, which older releases reject as corrupt.
+    /// The marker's first bytes. They look like the start of a root record that has only one numbered database, so
+    /// older releases, which do not know markers, reject the record as corrupt.
     private static let header: Bytes = Envelope.header(.root) + [1]
 
     package let id: UInt64
     /// The committed steps, starting at the first that is not yet applied. The range is empty during staging.
     package private(set) var steps: Range<Int>
-    /// The root's record, if there is one. It replaces the marker when the write set is finished.
+    /// The encoded root record that the marker stands in for, if there is one. It replaces the marker when the write
+    /// set is finished.
     package var root: Bytes?
     /// The exceptions to applying all steps completely and in order, by step number. Each is a bitmap of the step's
     /// writes that later commands have superseded. An empty bitmap means that the step was applied out of order.

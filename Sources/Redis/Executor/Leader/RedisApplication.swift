@@ -25,7 +25,8 @@ package final class RedisApplication: PartitionApplication {
     private var isStopped: Bool = false
 
     /// Creates the application for one leadership.
-    /// - Parameter seed: must differ for each leadership, because tree IDs and page stamps are drawn from it.
+    /// - Parameter seed: must differ for each leadership, because it generates the tree IDs and page stamps of
+    ///   collections.
     package init(host: any ApplicationHost, settings: Settings, seed: UInt64) {
         self.host = host
         self.settings = settings
