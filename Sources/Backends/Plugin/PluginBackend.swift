@@ -71,8 +71,8 @@ public final class PluginBackend: StorageBackend {
     /// See `StorageBackend.scan`.
     public func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage { try adapter.scan(request) }
 
-    /// See `StorageBackend.apply`. Copies the batch once. A failure poisons the backend, unless the plugin interface
-    /// defines that error as harmless.
+    /// See `StorageBackend.apply`. Copies the batch once. A failure poisons the backend, which must then be reopened,
+    /// unless the plugin interface allows further calls after that error, as it does after `.full`.
     public func apply(_ batch: [StorageOperation]) throws(StorageError) { try adapter.apply(batch) }
 
     /// See `StorageBackend.statistics`. The plugin's statistics, and the free space of the file system.

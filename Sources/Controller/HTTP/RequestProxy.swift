@@ -65,8 +65,8 @@ final class RequestProxy: Sendable {
 
     /// Returns the nodes to try, in order. If the client has named a node, returns only that node.
     private func candidates(_ name: String?, isStream: Bool) async throws -> [NodeEndpoint] {
-        // Key requests must keep working while a controller that runs as a separate process is blocked on its disk. Its
-        // standby then supplies the list of nodes.
+        // Key requests must keep working while a controller that runs as a separate process (`relays` is `nil`) is
+        // blocked on its disk. The controller's standby then supplies the list of nodes.
         let isBlocked: Bool = service.standby?.isControllerStalled == true
         let standbyController: Controller? =
             isBlocked && service.relays == nil ? await service.standby?.controller() : nil

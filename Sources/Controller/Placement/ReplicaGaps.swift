@@ -1,5 +1,5 @@
-/// Distinguishes partitions that have lost a complete replica from those whose replicas differ for a moment, as after
-/// every election, or during a planned move. This type reads no clock: the time is an input.
+/// Distinguishes partitions that have lost a complete replica from partitions whose replicas differ only temporarily,
+/// which happens after every election and during a planned move. This type reads no clock: the time is an input.
 package struct ReplicaGaps: Sendable {
     package enum State: Hashable, Sendable {
         case complete

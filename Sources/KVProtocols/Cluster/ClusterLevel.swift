@@ -18,8 +18,8 @@ public enum ClusterLevel {
     public static let formTags = 6
     /// The first level with transactions, and therefore with transaction records (`Register`).
     public static let transactions = 7
-    /// The first level at which a second replica confirms a record's version, and backends hold a manifest of all
-    /// partitions.
+    /// The first level at which a leader has a second replica confirm the record versions that an operation depends on,
+    /// and at which backends hold a manifest of all partitions.
     public static let verification = 8
     /// The first level at which nodes remember each other's journal positions.
     package static let rollbackDetection = 8
@@ -51,7 +51,8 @@ public enum ClusterLevel {
     package static let silentRenewals = 10
     /// The first level at which a leader can keep the expiry of the value that a put replaces.
     package static let keepTTL = 10
-    /// The first level at which a node accepts full-size pings before a peer's handshake.
+    /// The first level at which a node accepts large pings, which detect a network path with a wrong MTU, before a
+    /// peer's handshake.
     package static let largePings = 10
     /// The highest level that this binary supports.
     public static let newest = 10

@@ -6,8 +6,8 @@ internal import KVSystem
 /// Writes and checks files that hold secrets, such as private keys and tokens. Only their owner should read them.
 enum SecretFile {
     /// Atomically replaces `path` with a new file, so that readers see either the old content or the new. Durable on
-    /// return. The new file keeps the old one's owner, group and mode, so a server can still read it after root has
-    /// changed it.
+    /// return. The new file keeps the old one's owner, group and mode, so a server can still read a file that the root
+    /// user has rewritten.
     static func write(_ content: Data, to path: String) throws {
         do {
             try FileReplacement.write(Array(content), to: path, keepingPermissions: true)

@@ -14,7 +14,8 @@ struct InvitationFile: Codable {
 
     private static let maximumFileBytes = 1 << 20
 
-    /// The controller's response to the invitation: the cluster's settings, and the invited node's name and ticket.
+    /// The controller's response to `kv invite`: the cluster's settings, and the invited node's name and ticket.
+    /// `cluster.name` is the name of that node, not of the cluster.
     var cluster: JoinDocument
     /// The host at which other machines reach the node.
     var host: String?

@@ -5,9 +5,9 @@ import KVSystem
 
 /// Writes the entries of an import or a restore to the cluster, in batches whose keys share a slot.
 ///
-/// Every write is conditional on its key being absent or still having the version just read. After an unknown outcome
-/// the keys are read again, and a delayed write cannot replace another client's newer value. `replaceUnreadable` is the
-/// only exception.
+/// Every write, except that of `replaceUnreadable`, is conditional on its key being absent or still having the version
+/// just read. A delayed write therefore cannot replace another client's newer value. After an unknown outcome, the keys
+/// are read again.
 struct ImportWriter: Sendable {
     private struct Write {
         let entry: ImportEntry

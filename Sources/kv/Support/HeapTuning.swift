@@ -3,8 +3,8 @@ import Glibc
 
 /// Puts a server's heap on transparent huge pages, which reduces TLB misses.
 ///
-/// glibc reads these settings only when a process starts, so the server re-executes itself. This is part of the command
-/// and not of the libraries, because an application that embeds a node chooses its own allocator.
+/// glibc reads its allocator settings only when a process starts, so the server re-executes itself. This code is in the
+/// `kv` executable and not in the libraries, because an application that embeds a node chooses its own allocator.
 enum HeapTuning {
     private static let tunablesVariable: String = "GLIBC_TUNABLES"
     private static let settings: [String] = [

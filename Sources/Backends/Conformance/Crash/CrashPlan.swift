@@ -10,8 +10,8 @@ struct CrashPlan {
     /// The number of random subsets of the unsynced events that are lost at each moment.
     private let randomSubsetCount: Int
     private let moments: [Int]
-    /// The index of the first event after the first worker was killed, or 0 if no worker was killed. Earlier directory
-    /// entry changes may be lost out of order.
+    /// If the trace covers a worker process that was killed and a second worker that reopened its files, the index of
+    /// the first event after the kill; otherwise 0. Directory entry changes before this event may be lost out of order.
     private let killEvent: Int
     private var random: SplitMix64
     /// The signatures (hashes) of the states added so far. States with the same disk image and the same required
@@ -36,7 +36,7 @@ struct CrashPlan {
         random = SplitMix64(seed: seed)
     }
 
-    /// Returns the states to check, simple states first.
+    /// Returns the states to check, likely states first.
     mutating func states() -> [CrashState] {
         for moment in moments {
             for entryChangeCount in sampleCounts(model.entryChangeCounts(at: moment)) {
@@ -57,7 +57,8 @@ struct CrashPlan {
         return indexes[..<count].sorted().map { states[$0] }
     }
 
-    /// Returns all counts in a short range, or else a few counts at both ends and in between.
+    /// Samples the possible numbers of surviving directory entry changes. Returns all numbers in a short range, or else
+    /// a few numbers at both ends and in between.
     private func sampleCounts(_ range: ClosedRange<Int>) -> [Int] {
         guard range.count > 6 else { return Array(range) }
         let steps = (0...3).map { range.lowerBound + $0 * (range.count - 1) / 4 }

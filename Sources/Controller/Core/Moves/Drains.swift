@@ -74,8 +74,8 @@ struct Drains {
             if node.isDrained { return Departure(.drained) }
             return Departure(.draining, "it still has \(Wording.partitions(monitor.view.replicaCount(node.id)))")
         } catch {
-            // After any error but `.conflict`, the request may have been saved, and the next heartbeat repeats it, so
-            // the node is reported as draining.
+            // After any error but `.conflict`, report the node as draining: the request may have been saved despite the
+            // error, and the node repeats the request in its next heartbeat.
             return Departure(error.code == .conflict ? .rejected : .draining, error.message)
         }
     }

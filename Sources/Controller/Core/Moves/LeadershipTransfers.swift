@@ -7,7 +7,8 @@ struct LeadershipTransfers {
         /// higher counter.
         var boot: UInt64
         var expiresAt: Int
-        /// Whether the node's clients should switch to other nodes. See `shutdownRejection`.
+        /// Whether the node's clients should switch to other nodes. Set when the transfer is requested again and the
+        /// node no longer leads any partition. See `shutdownRejection`.
         var sendsClientsAway = false
     }
 

@@ -2,8 +2,8 @@ import KVProtocols
 
 /// Support for watches: determines whether this node has every change since a version, and lists those changes.
 extension RecentChanges {
-    /// Clears the list when the partition's records are wiped. No changes can be reported until `beginBallot` is
-    /// called, because until then records may be chosen and purged without this node.
+    /// Clears the list of recent changes when the partition's records are wiped. No changes can be reported until
+    /// `beginBallot` is called, because until then records may be chosen and purged without this node.
     mutating func wipe() {
         self = RecentChanges(capacity: capacity)
     }
@@ -29,8 +29,9 @@ extension RecentChanges {
         completeAfter = max(complete, Version(ballot: ballot, sequence: 0))
     }
 
-    /// Marks the history up to this version as incomplete, because it contains transactions. The list does not record
-    /// which changes belong together, so watches cannot resume from older positions.
+    /// Marks the history up to this version as incomplete, because that part of the history contains transactions. The
+    /// list of changes does not record which changes belong to one transaction, so watches cannot resume from older
+    /// positions.
     mutating func markIncomplete(upTo version: Version) {
         if let complete = completeAfter { completeAfter = max(complete, version) }
     }
@@ -66,7 +67,8 @@ extension RecentChanges {
             for change in part {
                 let higher = [change.before, change.after].compactMap { $0 }.filter { $0 > version }
                 var entry = found[change.key] ?? ([], .zero, false)
-                // No change is recorded when a record becomes unreadable, only when it is replaced.
+                // Also compare with the key's earlier changes, because the list gets no entry when a record becomes
+                // unreadable, only when that record is replaced.
                 if let after = change.after, after < entry.highest || after < change.before ?? .zero {
                     entry.hasDecreased = true
                 }

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Holds prefetched reads from their request until shortly after their completion.
+/// Holds each prefetched read from the time that it is requested until shortly after it completes.
 ///
 /// A prefetched record never hides a newer write: keys are fetched only while they have no unflushed write, and the
 /// next write of a key removes its entry, whether or not the read has finished.

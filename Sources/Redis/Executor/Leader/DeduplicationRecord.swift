@@ -24,7 +24,8 @@ struct DeduplicationRecord {
         partCount = first.parts
     }
 
-    /// Whether the record of an earlier attempt may have expired by this leader's clock.
+    /// Whether `batch` was resent so late that the record of its earlier attempt may have expired, according to this
+    /// leader's clock.
     static func mayHaveExpired(_ batch: Batch, now: UInt64) -> Bool {
         batch.mode == .resent && now >= batch.sentAt + lifetimeMilliseconds / 2
     }

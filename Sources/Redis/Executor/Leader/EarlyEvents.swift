@@ -3,8 +3,8 @@ import KVRedisCommands
 /// The keyspace events since an executor started. They are kept briefly for listeners that switch over from the
 /// previous leader, so that their subscribers miss no events.
 struct EarlyEvents {
-    /// The limits on how long, in milliseconds, and up to which size the events are kept. A listener that switches over
-    /// later must disconnect its subscribers to keyspace events.
+    /// The events are discarded after `retentionMilliseconds`, or as soon as they exceed `maximumBytes`. A listener
+    /// that switches over after that must disconnect the clients that have subscribed to keyspace events.
     private static let retentionMilliseconds: UInt64 = 3_000
     private static let maximumBytes = 8 << 20
 
