@@ -4,8 +4,8 @@ import Glibc
 package enum ProcessLimits {
     private static let openFilesResource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
 
-    /// Raises the open file limit to the maximum for this process, and calls `ignoreWriteSignals`. Child processes
-    /// inherit both settings.
+    /// Raises the open file limit to this process's hard limit, but at most to 1,048,576, and calls
+    /// `ignoreWriteSignals`. Child processes inherit both settings.
     package static func prepare() {
         ignoreWriteSignals()
         guard var limit = fileLimit(), limit.rlim_cur < limit.rlim_max else { return }

@@ -1,4 +1,4 @@
-/// Runs many cases and reports their results, for a command or a script.
+/// Runs a backend's conformance test cases and reports their results, for a command or a script.
 public struct ConformanceVerification: Sendable {
     public let suite: ConformanceSuite
     /// The cases to run.

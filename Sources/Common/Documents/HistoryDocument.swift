@@ -12,7 +12,8 @@ package struct HistoryDocument: Codable, Hashable, Sendable {
     package var stepMs: Int
     /// The time series by name, oldest sample first. A sample is `nil` (null) if there is no data.
     ///
-    /// - `writes`, `reads`, `refused` and `unknown` are rates per second.
+    /// - `writes`, `reads`, `refused` (rejected requests) and `unknown` (writes with an unknown outcome) are rates per
+    ///   second.
     /// - `write_ms` and `read_ms` are the 99th percentile of latency.
     /// - `disk` is the fraction of disk space used.
     package var series: [String: [Double?]]

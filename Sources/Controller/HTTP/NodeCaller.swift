@@ -16,7 +16,8 @@ struct NodeCaller: Sendable {
     /// Response bodies up to this length are buffered; longer ones are streamed.
     private static let maximumBufferedLength = 64 << 10
     /// The timeout for delivering a write request, such as a drain, to the controller. It is shorter than the default
-    /// deadline of a call, so that the request cannot arrive after its caller has been advised to check the status.
+    /// deadline of a call, so that the request cannot arrive after the call has timed out and the client has been
+    /// advised to check the cluster's status.
     private static let controllerWriteDeliveryTimeout: TimeAmount = .seconds(5)
 
     struct NodeResponse: Sendable {
@@ -97,7 +98,8 @@ struct NodeCaller: Sendable {
     }
 
     /// Sends a write. If that fails, the error shows whether the write may have reached the node. The response is
-    /// buffered, unless the request contains gets, which can make it large, or requests streamed results.
+    /// buffered, with two exceptions: a batch or transaction with get operations, whose response can be large, and a
+    /// batch whose results must be forwarded as they arrive.
     private func write(_ request: HTTPClientRequest, _ call: NodeCall) async throws -> HTTPClientResponse {
         let client: HTTPClient = call.isForController ? controllerWriteClient : currentLoopWriteClient
         if call.hasGets || call.streamsResults {

@@ -24,8 +24,8 @@ public enum Assignment {
             return chosen.map { nodes[$0].id }
         }
         let ring = (0..<partitions).map { sets[$0 % nodes.count] }
-        // Skipping nodes puts more load on their neighbours, and weights require different counts. Rebalance now, while
-        // there is no data to move.
+        // Skipping a node because of its zone puts more load on the nodes that follow it, and nodes with different
+        // weights need different numbers of replicas. Rebalance now, while there is no data to move.
         return indexedNodes.isUniform ? ring : balanced(ring, nodes: nodes, replicas: replicas)
     }
 
@@ -85,8 +85,8 @@ public enum Assignment {
             {
                 shortage.partitions.insert(partition)
                 shortage.nodes.insert(nodes[nodeIndex].id)
-                // Undo partial growth: neither the old nor the new policy's quorums suit a set that has grown only
-                // halfway.
+                // Undo partial growth. If a new replication policy requires more replicas and only some can be added,
+                // the quorum sizes of neither the old nor the new policy suit the resulting set.
                 while kept.count > members.count {
                     indexedNodes.index(of: kept.removeLast()).map { replicaCounts[$0] -= 1 }
                 }

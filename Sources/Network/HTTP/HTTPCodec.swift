@@ -31,7 +31,8 @@ struct HTTPCodec {
         do {
             let future = setUp(channel)
             channel.embeddedEventLoop.run()
-            // Releasing the connection's writer while its channel is open would trap.
+            // Keep the result of `setUp` alive until the channel is closed. It holds the connection's writer, and
+            // releasing the writer while its channel is open would trap.
             try withExtendedLifetime(try future.wait()) {
                 let found = Result { _ = try HTTPCodec(of: channel) }
                 _ = try channel.finish(acceptAlreadyClosed: true)

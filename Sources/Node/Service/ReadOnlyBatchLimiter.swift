@@ -3,8 +3,8 @@ internal import KVSecurity
 internal import KVSystem
 internal import Synchronization
 
-/// Limits how many operations the batches of read-only tokens have in flight. A few connections could otherwise use up
-/// the node's limit on operations in flight.
+/// Limits the number of operations in flight in batches that clients send with read-only tokens. A few connections
+/// could otherwise use up the node's limit on operations in flight.
 final class ReadOnlyBatchLimiter: Sendable {
     /// Releases the capacity that a batch was admitted with. Call it after each of the batch's operations.
     typealias Release = @Sendable (_ isLast: Bool) -> Void

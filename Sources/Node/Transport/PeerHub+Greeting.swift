@@ -36,10 +36,10 @@ extension PeerHub {
         if replaced == nil { dial(link) }
     }
 
-    /// If a peer is rejected for its boot counter, sends it the last journal position that it announced
-    /// (`JournalMark`), so that it can detect a rollback of its data directory. A peer with a higher boot counter gets
-    /// the mark too, because the connection to its previous process may stay open for longer than the peer waits for
-    /// marks.
+    /// If a peer is rejected for its boot counter, sends the peer the last journal position (`JournalMark`) that the
+    /// peer announced to this node, so that the peer can detect a rollback of its data directory. A peer with a higher
+    /// boot counter gets the mark too, because this node's connection to the peer's previous process may stay open for
+    /// longer than the new process waits for marks.
     private func sendMarkIfRolledBack(_ hello: PeerHello, on connection: PeerConnection) {
         guard hello.level >= ClusterLevel.rollbackDetection, let link = links[hello.identity.node],
             let mark = link.mark,

@@ -2,7 +2,7 @@ internal import KVPeers
 internal import KVProtocols
 internal import KVReplication
 
-/// Identifies a replication message by everything except its values. A resent message has the same identity.
+/// Identifies a replication message without comparing the data that it carries. A resent message has the same identity.
 struct MessageIdentity: Hashable, Sendable {
     enum Subject: Hashable, Sendable {
         case promise, predecessor

@@ -9,8 +9,8 @@ enum RedisView {
     #if Redis
     private static let maximumElementsInLine = 3
     private static let maximumAttempts = 3
-    /// The number of bytes after which no more page records of a collection are read. A limit is needed because long
-    /// elements have their own records.
+    /// The number of bytes after which no more pages (the records that hold a collection's elements) are read. A limit
+    /// is needed because long elements have their own records.
     private static let maximumPageBytes = 8 << 20
 
     /// Returns a one-line description: the type, the element count, and the first elements that are stored in the

@@ -16,7 +16,8 @@ enum DiskEvent {
     /// Swaps the names of two files or directories.
     case exchange(in: DiskObjectID, name: String, with: DiskObjectID, otherName: String)
     case remove(in: DiskObjectID, name: String)
-    /// A sync. It makes an event durable if the event precedes the index `covers` and is within the barrier's scope.
+    /// A sync. It makes the events that are within the barrier's scope durable, if their index in the trace is less
+    /// than `covers`.
     case sync(DiskBarrier, covers: Int)
     /// A progress report that the traced process wrote.
     case mark(ProgressMark)

@@ -130,7 +130,7 @@ struct NodesReport {
     }
 
     /// The document for a configured node that belongs to another cluster. `nil` unless a recovery is needed, because
-    /// only then may the controller's state be the cause of the mismatch.
+    /// only then may the controller, rather than the node, have the wrong cluster identity.
     private func foreignNode(_ name: String) -> NodeDocument? {
         guard let (heartbeat, lastHeartbeatAt) = recovery.foreignNode(name, view) else { return nil }
         let silenceMilliseconds = max(0, view.now - lastHeartbeatAt)

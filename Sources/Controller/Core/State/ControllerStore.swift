@@ -4,9 +4,10 @@ import KVProtocols
 
 /// Stores the controller's state as metadata in a backend.
 ///
-/// The map is stored in parts, in one of two alternating slots. The head entry holds the state, the current slot and
-/// the map's checksum, and comes last in the batch. Backends apply batches in order, so a crash leaves either the old
-/// head with the old map, or the new head with the new map.
+/// The cluster map is split into parts. Successive maps are written alternately to two sets of metadata entries, called
+/// slots (unrelated to hash slots). The head entry holds the state, the current slot and the map's checksum, and comes
+/// last in the batch. Backends apply batches in order, so a crash leaves either the old head with the old map, or the
+/// new head with the new map.
 struct ControllerStore: StatePersistence {
     private struct Head: Codable {
         var state: ControllerState

@@ -2,7 +2,7 @@ import KVProtocols
 import KVSystem
 import Synchronization
 
-/// A controller's newest durable map, for threads that must not wait for the controller's queue.
+/// A controller's newest durable cluster map, for threads that must not wait for the controller's queue.
 final class PublishedMap: Sendable {
     private let map = Mutex<ClusterMap?>(nil)
 

@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// Rule 7: the sync, in which a new leader learns the chosen record of every key. `Sync` holds the progress.
+/// The sync, in which a new leader learns the chosen record of every key (rule 7 in docs/maintainers/protocol.md).
+/// `Sync` holds the progress.
 extension Leadership {
     /// Starts the sync once enough members have promised to prove a record chosen. Waits briefly for the promises of
     /// the other reachable members. If enough of the members' digests match, no sync is needed.
@@ -18,8 +19,8 @@ extension Leadership {
         // It is worth waiting briefly for a member's promise, because the member then needs no repair afterwards.
         guard participants == reachable || turn.now >= electedAt + replica.settings.heartbeatInterval else { return }
         for index in peers.indices where participants & Electorate.bit(at: index) != 0 {
-            // The sync updates the participants in these buckets. Any record that a participant still lacks afterwards
-            // is marked again during the sync.
+            // The sync brings the participants up to date in these buckets. If a participant will still lack a record
+            // afterwards, the sync adds that record's bucket to `lackingBuckets` again.
             peers[index].lackingBuckets &= ~buckets
             if peers[index].lackingBuckets == 0 { peers[index].startedEmpty = false }
         }
@@ -27,9 +28,9 @@ extension Leadership {
         compareRecentChanges(of: &replica, in: &turn)
     }
 
-    /// A bit mask of the buckets that need a sync, because the members whose digests match this node's do not form both
-    /// a read and a write quorum of every set. In all other buckets, this node has exactly the chosen records, and
-    /// members that differ are repaired afterwards.
+    /// A bit mask of the digest buckets that need a sync, because the members whose digests match this node's do not
+    /// form both a read and a write quorum of every member set. In all other buckets, this node has exactly the chosen
+    /// records, and members that differ are repaired afterwards.
     private func disputedBuckets(_ participants: Electorate.Set, _ electorate: Electorate) -> UInt64 {
         let lacking = peers.reduce(0) { $0 | $1.lackingBuckets }
         var disputed: UInt64 = 0
@@ -159,9 +160,8 @@ extension Leadership {
         completeSyncIfResolved(of: &replica, in: &turn)
     }
 
-    /// Resolves one key: determines its chosen record by applying rule 3 to the versions that the participants
-    /// reported. The value comes from this node's store if the store has the newest version, and otherwise from a
-    /// query.
+    /// Resolves one key: determines its chosen record from the versions that the participants reported (protocol rule
+    /// 3). The value comes from this node's store if the store has the newest version, and otherwise from a query.
     mutating func resolveKey(
         _ listed: Sync.KeyVersions, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -176,7 +176,8 @@ extension Leadership {
             sync?.unresolvedKeys.insert(key)
             return
         }
-        // A corrupt record is neither present nor absent, so only members with an intact record decide.
+        // A member reports a corrupt record as version zero. Such a record counts as neither present nor absent, so the
+        // key is queried, and only members with an intact record decide.
         guard !versions.contains(where: { $0.1 == .zero }) else {
             sync?.unresolvedKeys.insert(key)
             return query(key, of: &replica, in: &turn)

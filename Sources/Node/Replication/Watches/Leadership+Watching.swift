@@ -43,8 +43,7 @@ extension Leadership {
         else { return .notYet }
         let newest = Version(ballot: ballot, sequence: next - 1)
         guard let version else { return .reported([], upTo: newest) }
-        // If the watcher's version is newer than the log, no leader has reported it: neither this leader nor a later
-        // one.
+        // A version beyond the end of the log is invalid, because neither this leader nor a later one has reported it.
         guard version <= newest else { return .lost(upTo: newest) }
         if version.ballot < ballot, changeLog?.isInGap(version) == true { return .lost(upTo: newest) }
         let dropped = version < floor ? changeLog?.droppedChanges(of: prefix, after: version) : []
@@ -207,7 +206,8 @@ extension Leadership {
         guard replica.logTransfer.isEnabled, let changeLog, !changeLog.isProvisional,
             changeLog.nextSequence == proposals.next
         else { return }
-        // The limit is lower with more partitions, because all their logs share the same links during a shutdown.
+        // The size limit, like `recentChanges`, is lower in a cluster with more partitions, because a node that shuts
+        // down sends the logs of all partitions that it leads over the same peer connections.
         replica.logTransfer.saveLog(
             changeLog.history(under: ballot, maximumBytes: replica.settings.recentChanges * 128),
             epoch: replica.state.membership.epoch)

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Keeps the changes that a `ChangeLog` drops if their keys have a watched prefix, so that a burst of writes to other
+/// Keeps the changes of watched key prefixes after a `ChangeLog` has dropped them, so that a burst of writes to other
 /// keys does not make watchers miss changes.
 struct WatchedPrefixes: Sendable {
     /// The maximum number of prefixes, which is limited because each dropped change is compared with every prefix.
@@ -10,13 +10,14 @@ struct WatchedPrefixes: Sendable {
     /// The limit for the total size of keys and values.
     static let maximumBytes = 64 << 10
 
-    /// The watched prefixes. `entries` has every dropped change of a prefix that is newer than that prefix's `floor`.
+    /// The watched prefixes. For each prefix, `entries` has every dropped change whose version is newer than the
+    /// prefix's `floor`.
     private var prefixes: [[UInt8]: (floor: Version, requestedAt: UInt64)] = [:]
     /// The dropped changes of the watched prefixes, in ascending order of versions.
     private var entries: [ChosenChange] = []
     private var bytes = 0
-    /// The version of the newest change that the log has dropped. The log may recover older changes, and drop them
-    /// again.
+    /// The version of the newest change that the log has dropped. Older changes can be prepended to the log later and
+    /// dropped a second time; `retainIfWatched` ignores those.
     private var newestDroppedVersion = Version.zero
 
     /// Records a watch request for the keys with this prefix.

@@ -36,7 +36,8 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     private let level: @Sendable () -> Int
     /// The state of `exclusively`: the next ticket to hand out, and the ticket that holds the lock.
     private let ticketLock = Monitor((next: 0, current: 0))
-    /// Whether batches must wait, because the copy is closed and its list of missed changes is full.
+    /// Whether batches must wait, because the copy's backend is closed for reopening (`reopenCopy`) and the list of the
+    /// changes that it has missed is full.
     private let isPaused = Monitor(false)
     private let beforeClose = Mutex<(@Sendable () -> Void)?>(nil)
     private let cachedGainsFromMigration = Atomic(false)
@@ -204,7 +205,10 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     }
 
     /// Completes a verified copy and makes it the backend in use.
-    /// - Parameter commit: durably records the switch. If it throws `.poisoned`, the switch may have been recorded.
+    /// - Parameters:
+    ///   - nodeNames: returns the names of the node's metadata entries in the given backend, so that they can be
+    ///     copied.
+    ///   - commit: durably records the switch. If it throws `.poisoned`, the switch may have been recorded.
     /// - Returns: the previous backend, which is no longer in use; `nil` if the switch is not possible yet, for example
     ///   during a flush.
     func switchToCopy(

@@ -1,10 +1,10 @@
 import KVProtocols
 
-/// The marker files of the source and target directories, during and after a conversion.
+/// The files that mark the source and target directories during and after a conversion to another backend.
 ///
 /// The target's `.kv` contains the file `converting` until all data is copied and verified. Until then, the target
-/// lacks its marker file `.kv/backend` and cannot be opened. Afterwards, the source's `.kv` contains the file
-/// `converted`, because both directories have the same identity and only one may be used.
+/// lacks the file `.kv/backend` (its `DirectoryMarker`) and cannot be opened. Afterwards, the source's `.kv` contains
+/// the file `converted`, because both directories have the same identity and only one may be used.
 extension DataDirectory {
     static let convertingFileName = "converting"
     static let convertedFileName = "converted"
@@ -162,7 +162,8 @@ extension DataDirectory {
     static func finishConversion(
         from source: String, to target: String, type: String, identity: UInt64, level: Int, _ disk: any StorageDisk
     ) throws(StorageError) {
-        // A marker that already exists is synced, because the call that wrote it may not have made it durable.
+        // If one of these files already exists, its directory is synced, because the call that wrote the file may not
+        // have made it durable.
         if try conversionTarget(of: source, disk) == nil {
             try writeText(target, "\(source)/.kv", convertedFileName, disk)
         } else {

@@ -4,10 +4,10 @@ public struct ScrubMetrics: Hashable, Sendable {
     public var records: UInt64 = 0
     /// The total size of the keys and values of those records.
     public var bytes: UInt64 = 0
-    /// The number of records that failed verification twice. A record that is not repaired is counted again in the next
-    /// pass.
+    /// The number of records that failed verification, and failed again when they were reread individually. A record
+    /// that is not repaired is counted again in the next pass.
     public var corrupt: UInt64 = 0
-    /// The number of partitions in which the scrub reached a position where not even the keys can be read. They are
+    /// The number of partitions that the scrub could not finish, because even a scan of the keys alone failed. They are
     /// counted again in every pass.
     public var unreadable: UInt64 = 0
     /// The number of completed passes over the whole backend.

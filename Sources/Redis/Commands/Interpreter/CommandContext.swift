@@ -43,7 +43,7 @@ package final class CommandContext {
     package var encodesReplies = false
     /// The client's position in the queue of blocked clients. It is set only while a blocking command is being retried.
     package var ticket: UInt64?
-    /// The position that an incremental command passed to `continueLater`.
+    /// The position at which an incremental command resumes: the value that its previous run passed to `continueLater`.
     package var resumePosition: Bytes?
 
     /// The flush commands that scripts have called. The audit trail needs them, because a listener cannot see which
@@ -182,7 +182,7 @@ package final class CommandContext {
     }
 
     /// Arranges for the client to block until a key is ready, and for the command to run again then. This method
-    /// returns immediately, and the command's handler must return its result.
+    /// returns `reply` immediately, and the command's handler must return that reply.
     /// - Parameter reply: sent on a timeout, or immediately inside a transaction or script.
     package func wait(
         for keys: [Bytes], type: ValueType, group: Bytes? = nil, timeout: UInt64, retryArguments: [Bytes]? = nil,

@@ -101,8 +101,8 @@ final class RedisRestore {
         guard target.hasFullRestoreLevel, !pause.marker.isEmpty else { return }
         let names: [String] = databases.filter { isFullyInScope($0) && ($1.isCertainlyRedis || mode == .replace) }.keys
             .sorted()
-        // A full disk accepts the pause marker. Without `--replace`, however, the restore deletes nothing to free
-        // space, so it could never end the pause.
+        // Require free space first. The pause marker can be written even to a full disk, but without `--replace` the
+        // restore deletes nothing to free space, so it could never finish and end the pause.
         for name in names where mode != .replace {
             try await target.requireSpace(inPartitionOf: RedisRecord.rootKey(of: name))
         }
@@ -177,8 +177,8 @@ final class RedisRestore {
             do throws(StoreError) {
                 return try await target.store.get(key.description).map { ImportEntry(key: key, value: $0.value) }
             } catch {
-                // The token's prefix does not cover a complete Redis database, so the keys being restored belong to an
-                // HTTP client.
+                // Treat a forbidden root record as absent. The token's prefix then does not cover a complete Redis
+                // database, so the keys being restored belong to an HTTP client.
                 guard error.code == "forbidden" else { throw error }
                 return nil
             }
