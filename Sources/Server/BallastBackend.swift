@@ -2,8 +2,9 @@ import KVProtocols
 import KVStorage
 
 /// Wraps the controller's backend so that its writes succeed on a full disk. These writes are small and replace
-/// existing data, so they may use half of the reserved disk space, the `Ballast`. The other half is kept for the next
-/// start. Nodes do not use this wrapper, because their storage layer manages the reserved space.
+/// existing data, so they may use half of the reserved disk space, the `Ballast`. The other half is kept so that the
+/// process can restart on a full disk. Nodes do not use this wrapper, because their storage layer manages the reserved
+/// space.
 final class BallastBackend: StorageBackend {
     private let backend: any StorageBackend
     private let ballast: Ballast

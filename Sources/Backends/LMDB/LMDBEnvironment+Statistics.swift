@@ -8,8 +8,8 @@ extension LMDBEnvironment {
     private static let freeListDatabase: MDB_dbi = 0
     /// The number of meta pages at the beginning of the file.
     private static let metaPageCount = 2
-    /// The amount of free space, in bytes, that another program's reader must keep from being reused before the
-    /// operator is notified.
+    /// The operator is notified when a read transaction of another process prevents the reuse of at least this many
+    /// free bytes.
     private static let noticeThresholdBytes = 256 << 20
 
     /// Returns the statistics. LMDB and the file system maintain all of them except the number of metadata entries,
@@ -51,8 +51,8 @@ extension LMDBEnvironment {
         return statistics
     }
 
-    /// Returns the number of free bytes that another program's reader prevents from being reused, and a notice for the
-    /// operator. The notice is empty below `noticeThresholdBytes`.
+    /// Returns the number of free bytes that cannot be reused because of another process's read transaction, and a
+    /// notice for the operator. The notice is empty if that number is below `noticeThresholdBytes`.
     private func pinnedSpace(_ transaction: OpaquePointer, of freeBytes: Int) throws(LMDBError) -> (
         bytes: Int, notice: String
     ) {

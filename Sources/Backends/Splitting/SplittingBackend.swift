@@ -5,8 +5,9 @@ import Synchronization
 /// longer value into several records (*parts*), and stores a short *stub* under the value's key. Stubs and part keys
 /// contain the store's *secret*, a random identifier that distinguishes them from clients' data. See `PartLayout`.
 ///
-/// A replica cannot reject a long value, because other nodes may have acknowledged it, possibly before this node joined
-/// or changed its backend. Without long values, the backend's content is the same as without this wrapper.
+/// Rejecting a long value is not an option for a replica, because other nodes may have acknowledged it, possibly before
+/// this node joined or changed its backend. Without long values, the backend's content is the same as without this
+/// wrapper.
 package final class SplittingBackend: StorageBackend {
     /// The maximum length of a value, in bytes, which is the upper bound of the setting `limits.max_value_bytes`.
     package static let maximumValueLength = 64 << 20
@@ -56,7 +57,8 @@ package final class SplittingBackend: StorageBackend {
     }
 
     /// Throws if the store contains parts although its secret is lost. Without the secret, all parts would be mistaken
-    /// for ordinary keys, and stubs without a signature (written by earlier releases) for values.
+    /// for ordinary keys. Stubs from before release 0.5.0 would also be mistaken for values, because they lack the
+    /// fixed signature that marks newer stubs.
     private func requireNoParts() throws(StorageError) {
         for number in 0..<partitions {
             var request = ScanRequest(

@@ -3,7 +3,7 @@ package struct EventParser {
     package struct Event: Hashable, Sendable {
         package var name = ""
         package var data: [UInt8] = []
-        /// The ID of the last message that had one.
+        /// The last ID in the stream, from this event or an earlier one.
         package var id: String?
 
         package init(name: String = "", data: [UInt8] = [], id: String? = nil) {

@@ -8,7 +8,8 @@ package struct AdviceDocument: Codable, Hashable, Sendable {
         package static let always: Condition = "always"
         /// The node's machine is available, with or without its data directory.
         package static let canReturn: Condition = "can_return"
-        /// The node's machine is available, and the operator stops the node's process first.
+        /// The node's machine is available, so the node can rejoin as a new member. The operator must stop the node's
+        /// process first.
         package static let canReturnAsNew: Condition = "can_return_as_new"
         package static let hasDirectory: Condition = "has_directory"
         package static let lostDirectory: Condition = "lost_directory"

@@ -129,7 +129,8 @@ package struct HTTPServer: Service {
             // concern another connection, such as the connection to a node.
             throw CloseConnection()
         }
-        // Release the reservation, because `ConnectionGuard` now charges the bytes that the client has not read.
+        // Release the memory reserved for the response, because `ConnectionGuard` now accounts for the bytes that the
+        // client has not read.
         request.lease.forceResize(to: 0)
         serverState.metrics.recordRequest(
             labelIndex: labelIndex, status: response.status.code,
@@ -143,8 +144,8 @@ package struct HTTPServer: Service {
 
     private func respond(_ request: inout RequestContext, _ route: Route, _ channel: any Channel) async -> Response {
         do {
-            // Check the cluster ID first, because the client would assume that any other rejection came from its own
-            // cluster.
+            // Check the cluster ID first. A client that has reached the wrong cluster would assume that any other
+            // rejection came from the right one.
             try await serverState.clusterGuard.check(request.headers[.kvClusterID])
             try OriginGuard.check(request, serverState.hosts)
             try request.requirePlainBody()
@@ -170,8 +171,8 @@ package struct HTTPServer: Service {
             try await route.inputs(of: request.method)?.check(request)
             let response = try await runRoute(&request, route, channel)
             let length = response.body.contentLength ?? 0
-            // Only a GET can still be rejected here. Other methods may already have changed data, so their endpoints
-            // reserve memory beforehand.
+            // Reserve memory for the response. Only a GET can still be rejected for lack of memory here. Other methods
+            // may already have changed data, so their endpoints reserve memory beforehand.
             if request.method == .get { try request.lease.require(length) }
             request.lease.forceResize(to: length)
             return response

@@ -28,8 +28,9 @@ struct WatchEndpoint {
         let query = try QueryParameters(request.query, allowed: ["prefix", "key", "values", "heartbeat"])
         let heartbeatInterval: Duration = .seconds(
             try query.integer("heartbeat", in: ServiceLimits.heartbeatIntervalRange) ?? 1)
-        // This option is a parameter of `Accept`, because older servers ignore unknown parameters there, whereas they
-        // would reject an unknown query parameter.
+        // With `progress=true`, `reset` and `heartbeat` events also state whether the watch is behind. This option is a
+        // parameter of the `Accept` header, because older servers ignore unknown parameters there, whereas they would
+        // reject an unknown query parameter.
         let reportsProgress: Bool = request.headers[.accept]?.contains("progress=true") == true
         let watch = try WatchEndpoint.parse(request, query)
         let admitted = try await service.watch(watch, as: request.grant, isStillGranted: request.isStillGranted)
@@ -50,7 +51,8 @@ struct WatchEndpoint {
                     let bytes = report.changes.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
                     if bytes >= WorkOffloading.minimumBytes { try await Self.reserve(bytes, in: lease) }
                     let text = await WorkOffloading.run(bytes: bytes) { encoder.encodeEvents(of: report) }
-                    // The lease can be released, because the text counts against the connection until it has been sent.
+                    // The memory lease can be released, because the text counts against the connection until it has
+                    // been sent.
                     lease.forceResize(to: 0)
                     if let text { try await writer.write(text) }
                 }
@@ -64,7 +66,8 @@ struct WatchEndpoint {
         let bytes = valueBytes * JSONWriter.maximumExpansion
         while !lease.reserveIfFree(bytes) {
             guard ContinuousClock.now < deadline else {
-                // Unlike `reserveIfFree`, `reserve` counts a failure as a rejection, so only the last attempt uses it.
+                // `reserve` records a failure as a rejected request, whereas `reserveIfFree` does not. Only the last
+                // attempt therefore uses `reserve`.
                 if lease.reserve(bytes) { return }
                 throw MemoryUnavailable()
             }

@@ -20,13 +20,14 @@ package struct WatchPositionReporter {
     private let heartbeatInterval: Duration
     private var wasBehind: Bool = false
     private var nextHeartbeatAt = ContinuousClock.now
-    /// The earliest time at which changes cause another event ID to be sent. After a broken connection, the events that
-    /// followed the last ID are repeated, so IDs are sent more often the shorter they are.
+    /// The earliest time at which changes cause another event ID to be sent. Frequent IDs are useful, because a client
+    /// that reconnects receives the events after its last ID again. The delay grows with the length of the cursor,
+    /// because a long cursor takes more work to encode.
     private var nextIDAt = ContinuousClock.now
     /// Whether changes were sent after the last ID.
     private var hasChangesSinceLastID: Bool = false
     private var lastCursor: WatchCursor?
-    /// The latest report, without its changes. It holds the position after the changes so far.
+    /// The latest report, without its changes. It holds the position that follows all changes reported so far.
     private var latestReport: WatchReport?
     private var idEncoder: WatchIDs
 

@@ -98,11 +98,11 @@ package protocol ApplicationHost: AnyObject {
     /// Whether the leader plans to step down. The leader rejects new operations, but may still cancel the plan and
     /// continue.
     var isSteppingDown: Bool { get }
-    /// The identity of this leadership once it has ended. The property is set during `PartitionApplication.stop`,
-    /// unless a key may still expire under this leadership.
+    /// The identity of this leadership once it has ended, which `PartitionApplication.stop` can read. It stays `nil` if
+    /// the leadership left the tombstone of an expired key uncommitted.
     var endedLeadership: EndedLeadership? { get }
     /// Whether this leadership is the direct successor of `end`: no other leader has committed anything in between, and
-    /// this leader has kept all its expirations for the application. The result is `nil` while it depends on replicas
-    /// that have not responded yet.
+    /// this leader was elected so recently that none of its expirations has become too old for `takeExpirations`. The
+    /// result is `nil` while it depends on replicas that have not responded yet.
     func directlyFollows(_ end: EndedLeadership) -> Bool?
 }

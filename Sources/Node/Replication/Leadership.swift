@@ -12,7 +12,8 @@ struct Leadership: Sendable {
     let ownBit: Electorate.Set
     /// The plan to step down as soon as nothing is in flight; `nil` if there is no such plan.
     var plannedStepDown: PlannedStepDown?
-    /// Whether the planned step-down waits for its deadline; see `PartitionMachine.delayStepDown`.
+    /// Whether the planned step-down is delayed until its deadline, even if nothing is in flight; see
+    /// `PartitionMachine.delayStepDown`.
     var isStepDownDelayed = false
     /// Whether, since the last tick, the leader has had to postpone storing an earlier leader's writes or transactions
     /// for lack of disk space; see `ReplicaState.mustPostponeWrites`.
@@ -119,8 +120,8 @@ struct Leadership: Sendable {
             handleQueryResponse(round, key, record, by: index, of: &replica, in: &turn)
         case .copied(let key, let version):
             handleCopied(key, version, by: index, of: &replica, in: &turn)
-            // If the copy is this leader's own write, the acknowledgement also counts for the write's proposal, which
-            // is still in flight to that member.
+            // If the copied record is a write of this leader, the acknowledgement also counts for the write's proposal,
+            // which is still in flight to that member.
             if version.ballot == ballot { handleAccepted(version.sequence, by: index, of: &replica, in: &turn) }
         case .copiedAll(let round):
             peers[index].resendWindow.recordResponse()

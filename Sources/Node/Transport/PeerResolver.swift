@@ -4,8 +4,8 @@ internal import KVSystem
 internal import NIOPosix
 internal import Synchronization
 
-/// Resolves the host names of peers. Lookups run concurrently, because the name of a missing machine may take many
-/// seconds to fail, but each name has only one lookup at a time.
+/// Resolves the host names of peers. Lookups run concurrently, because looking up a machine that does not exist may
+/// take many seconds to fail. Each name has only one lookup at a time.
 ///
 /// `@unchecked Sendable`: everything but the constants is used only on `loop`'s thread.
 final class PeerResolver: @unchecked Sendable {

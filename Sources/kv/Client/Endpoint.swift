@@ -11,8 +11,8 @@ struct Endpoint: Sendable {
     /// `http://host:port`, without a trailing slash; the original text if it is not a valid address.
     let url: String
     private(set) var timeout: Duration
-    /// The expected cluster ID. It is set for a discovered address, so that a server of another cluster rejects the
-    /// requests.
+    /// The expected cluster ID. It is set if the address was discovered instead of given by the user, so that a server
+    /// of another cluster rejects the requests.
     var clusterID: String?
     private let address: Result<ServerAddress, CommandFailure>
     /// The transport, or the error from creating it. The first request throws that error.

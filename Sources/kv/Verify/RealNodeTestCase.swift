@@ -43,8 +43,8 @@ struct RealNodeTestCase {
         var outcome: ConformanceOutcome?
         var failure = ""
         do {
-            // Run an empty case first to find out whether the backend is durable, because only an open store is certain
-            // to report that.
+            // Run an empty test case first to find out whether the backend is durable, because a backend's capabilities
+            // are known for certain only once its store is open.
             let durabilityOutcome = try suite.run(ConformanceCase(RealNodeTestCase.name, needs: .durability) { _ in })
             if durabilityOutcome == .passed {
                 let result: Result<Void, any Error>

@@ -1,8 +1,8 @@
 import KVPlacement
 import KVProtocols
 
-/// Chooses the replicas of the system partition, which stores an embedded controller's state: five, three or one, in as
-/// many zones as possible.
+/// Chooses the nodes that hold the system partition, which stores an embedded controller's state. The partition has
+/// one, three or five replicas, in as many zones as possible.
 ///
 /// A move in progress is never redirected or reverted. Committing such a change would need the old and the new quorum,
 /// and if both are available, the move finishes anyway.
@@ -14,8 +14,8 @@ struct SystemPlanner {
     static func replicaCount(for hosts: Int) -> Int { hosts >= 5 ? 5 : hosts >= 3 ? 3 : 1 }
 
     /// The membership of a new system partition; `nil` if no node can hold a replica.
-    /// - Parameter recovery: the epoch of the recovery that creates the partition, if any. All replicas then start
-    ///   empty, with ballots above that epoch.
+    /// - Parameter recovery: the epoch of the cluster recovery that creates the partition, if any. All replicas then
+    ///   start empty, with ballots above that epoch.
     func initialMembership(recovery: UInt64? = nil) -> Membership? {
         let members = targetMembers(from: [])
         guard !members.isEmpty else { return nil }
@@ -27,10 +27,12 @@ struct SystemPlanner {
     }
 
     /// The membership that starts or finishes a move; `nil` if the membership should not change now.
+    /// - Parameter isHalted: whether new moves are paused, for example by the alarm for a mass failure.
     func nextMembership(from current: Membership, leader: Heartbeat.Leading, isHalted: Bool) -> Membership? {
         guard leader.epoch == current.epoch, leader.synced else { return nil }
         if current.isJoint { return current.finishingMove() }
-        // The leader comes first, so that a shrinking partition keeps its controller.
+        // The leader comes first, so that it stays a member if the number of replicas shrinks. Its node runs the active
+        // controller.
         let isLeader = { (node: NodeID) in node == leader.ballot.node }
         let members = targetMembers(from: current.members.filter(isLeader) + current.members.filter { !isLeader($0) })
         guard !isHalted, !members.isEmpty, Set(members) != Set(current.members),

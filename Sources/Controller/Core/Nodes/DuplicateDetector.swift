@@ -4,7 +4,8 @@ import KVProtocols
 /// Detects a second process that runs under a node's name (docs/maintainers/protocol.md, "Copies").
 ///
 /// The name's *owner* is the process that is currently accepted under that name. A *rival* is another process that
-/// claims the name while the owner's last heartbeat is still recent.
+/// claims the name while the owner's last heartbeat is still recent. A process's `incarnation` identifies its data
+/// directory, and `boot` counts how often that directory has been opened.
 struct DuplicateDetector {
     enum Finding: Equatable {
         /// The owner may have exited just before this process started.
@@ -59,9 +60,9 @@ struct DuplicateDetector {
         var rival: Rival = earlier.first { $0.process == process } ?? Rival(process: process, firstSeenAt: view.now)
         var isProvenCopy: Bool = false
         defer {
-            // Forget a proven copy, because it identifies itself as a copy in later heartbeats. When the owner
-            // restarts, it gets the copy's boot counter and perhaps its address, and must not inherit the evidence
-            // against the copy.
+            // Forget a proven copy, because it identifies itself as a copy in later heartbeats. Keeping it would be
+            // harmful: after a restart, the owner has the same boot counter as the copy, and perhaps the same address,
+            // so the evidence against the copy would count against the owner.
             let others: ArraySlice<Rival> = earlier.filter { $0.process != process }.suffix(Self.maximumRivalsPerName)
             rivals[record.name] = Array(others) + (isProvenCopy ? [] : [rival])
         }

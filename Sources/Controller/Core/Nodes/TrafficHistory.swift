@@ -24,7 +24,8 @@ struct TrafficHistory {
         }
     }
 
-    /// The step in milliseconds and the number of samples of each scale: 15 minutes, 12 hours and 7 days.
+    /// The resolutions (*scales*) of the history, which cover 15 minutes, 12 hours and 7 days. `step` is the duration
+    /// of one sample in milliseconds, and `count` is the number of samples.
     static let scales = [(step: 5_000, count: 180), (step: 60_000, count: 720), (step: 900_000, count: 672)]
 
     /// The longest interval between two reports that leaves no gap in the history, in milliseconds.

@@ -73,14 +73,15 @@ struct CoreReport: Sendable {
     var quarantineFollowUp = QuarantineFollowUp()
     /// The evidence that a cluster recovery has dropped this node, if any.
     var leftBehind: LeftBehind?
-    /// The last boot in which one of the node's partitions had a leader.
+    /// The value of the node's boot counter when one of its partitions last had a leader.
     var servedBoot: UInt64?
     /// Whether the node and its peers can commit writes to a partition, or could when a recovery dropped the node.
     var isServing = false
     var failedRequests: [FailedRequests] = []
     /// The peers whose link to this node disconnects repeatedly.
     var unstablePeers: [NodeID] = []
-    /// The partitions in which this node follows a leader that the controller lists in `HeartbeatReply.silent`.
+    /// The partitions in which this node follows a leader whose heartbeats the controller is not receiving
+    /// (`HeartbeatReply.silent`).
     var partitionsWithSilentLeader: [PartitionID] = []
 }
 

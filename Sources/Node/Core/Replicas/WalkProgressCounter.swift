@@ -12,7 +12,9 @@ final class WalkProgressCounter {
     private var pageStart: Key?
     private var page: [WalkPage.Entry] = []
 
-    /// Records that a page was read after the key `after`; `nil` begins a walk.
+    /// Records a page that the store returned.
+    /// - Parameter after: the key after which the page starts; `nil` for the first page of a walk, which resets the
+    ///   count.
     func recordPage(_ page: WalkPage, after: Key?) {
         if let after {
             // Do not count the keys twice if the same page is read again.

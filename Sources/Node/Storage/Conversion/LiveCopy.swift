@@ -10,8 +10,8 @@ final class LiveCopy {
     /// The size limits of one step. The node cannot flush during a step.
     static let stepLimits = FlushJob.Limits(operations: 4_000, bytes: 4 << 20)
 
-    /// The stages, in order. In `closed`, the target is being reopened. In `catchingUp`, it receives the changes that
-    /// it missed while it was closed.
+    /// The stages, in order. In `closed`, the target is being reopened. In `catchingUp`, the target receives the
+    /// changes that it missed while it was closed.
     enum Stage { case copying, copied, closed, catchingUp, verifying, verified }
 
     private let source: any StorageBackend
@@ -158,7 +158,8 @@ final class LiveCopy {
     /// two flushes, when no value is half written.
     /// - Parameter nodeNames: the names of the node's metadata entries, excluding the entries that the storage layer
     ///   owns.
-    /// - Returns: `false` if the verification starts over, because the first flush has changed the digests' seed.
+    /// - Returns: `false` if the verification starts over, because the seed of the source's digests has changed since
+    ///   the verification began. The node's first flush after a start can change that seed.
     func finish(nodeNames: [String]) throws(StorageError) -> Bool {
         guard try StorageRecovery.checkpoint(of: source)?.digestSeed == digests?.seed else {
             try beginVerification()

@@ -5,8 +5,8 @@ package struct Reserves: Hashable, Sendable {
     /// The default size of a ballast file. The other disk space thresholds are multiples of this size, so a simulation
     /// can scale them all.
     package static let defaultUnitBytes = 256 << 10
-    /// The size of the journal's reserve, as a number of values of the maximum size. It covers three values, which
-    /// transactions store twice, and the space of one value for deletes.
+    /// The size of the journal's reserve, as a multiple of the maximum value size. The space of one value is kept for
+    /// deletes. The rest is enough for three values, even if they belong to transactions, which store each value twice.
     private static let valuesPerReserve = 8
 
     /// The size of the journal's reserve for the configured limits.
@@ -36,8 +36,8 @@ package struct Reserves: Hashable, Sendable {
         return min(journalBytes, limit)...min(maximumJournalBytes, limit)
     }
 
-    /// The disk reserve: the free space below which a node rejects values. The default reserve takes at most an eighth
-    /// of the volume.
+    /// The disk reserve: the free space below which a node rejects writes other than deletes. The default reserve takes
+    /// at most an eighth of the volume.
     /// - Parameter volume: the size of the volume; 0 if unknown.
     static func diskReserveBytes(configured: Int, volume: UInt64) -> UInt64 {
         let bytes = UInt64(max(0, configured))

@@ -66,7 +66,8 @@ struct RestoreComparison {
                 for saved in frame where survey.index.isMissing(saved.key, now: now) { report(ImportEntry(saved)) }
             }
         }
-        // The index stores only hashes, so missing keys from a pipe can be counted but not named.
+        // The snapshot's index stores only hashes of keys. If the snapshot came from a pipe, it cannot be read again,
+        // so the missing keys can be counted but not named.
         counts.changedKeys.count = total
     }
 

@@ -1,6 +1,6 @@
-/// A key or prefix that starts like the records of a Redis database, with a hash tag `{NAME}`. See
-/// docs/maintainers/redis-internals.md for the format. HTTP clients may use such hash tags too, so most matching names
-/// do not prove that a database exists.
+/// A key or prefix that starts with a hash tag `{NAME}`, as the keys of a Redis database's records do. See
+/// docs/maintainers/redis-internals.md for the format. HTTP clients may use such hash tags too, so a key of this form
+/// usually does not prove that a database exists.
 struct RedisRecordName: Hashable, Sendable {
     /// The kinds of internal records, by the text that follows `{NAME}` in their keys.
     enum Section: String, CaseIterable, Sendable {
@@ -64,7 +64,8 @@ struct RedisRecordName: Hashable, Sendable {
             && zip(idFields, lengths).allSatisfy { $1 ~= $0.count && $0.allSatisfy(Self.isHexadecimal) }
     }
 
-    /// The tree ID and page number, if the name is that of a page.
+    /// The tree ID and page number, if this is the key of a page record, which holds part of a large collection's
+    /// B-tree.
     var page: (tree: UInt64, number: Int)? {
         guard section == .pages, hasGeneratedIDs else { return nil }
         let texts: [String] = idFields.map { String(decoding: $0, as: UTF8.self) }

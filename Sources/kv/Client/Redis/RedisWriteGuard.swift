@@ -4,7 +4,7 @@ import KVDocuments
 import KVProtocols
 
 /// Keeps the CLI's writes from corrupting a Redis database, or from leaking the page records that hold the elements of
-/// a large collection. It sends requests only for keys that are named like the records of a database.
+/// a large collection. Its checks send requests only if the written key is named like a record of a Redis database.
 struct RedisWriteGuard: Sendable {
     let reader: KeyReader
 

@@ -1,5 +1,6 @@
-/// Changes to leaves, and the splits and merges that follow. A long separator key is stored in a separate record. That
-/// record belongs to the separator's cell, and moves with the cell between levels.
+/// Changes to leaves, and the splits and merges that follow. Each cell of a branch holds a separator key and the link
+/// to one child. A long separator key is stored in a record of its own. That record belongs to the separator's cell,
+/// and moves with the cell between levels.
 extension Tree {
     private static let emptyField: Bytes = [0]
 
