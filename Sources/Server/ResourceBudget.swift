@@ -66,8 +66,8 @@ struct ResourceBudget: Sendable {
             max(openFileLimit / 4, openFileLimit - Self.preferredHTTPConnections - Self.reservedDescriptorCount))
     }
 
-    /// The number of file descriptors that are left after every listener has reached its connection limit, without
-    /// additional connections for watches.
+    /// The number of file descriptors that are left after every listener has reached its connection limit. The
+    /// additional connections that `httpLimits` allows for watches are not subtracted.
     private var spareDescriptorCount: Int {
         let controlPortDescriptors: Int = (demand.httpPorts - 1) * (maximumHTTPConnections + maximumHTTPConnections / 2)
         return max(

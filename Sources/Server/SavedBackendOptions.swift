@@ -4,9 +4,12 @@ import KVProtocols
 import KVStorage
 import KVSystem
 
-/// The options with which backends were opened in a data directory. After the configuration has changed, they are
-/// needed to read the previous backend's data; a plugin cannot even be loaded without them. They may contain secrets,
-/// so a backend's options are removed together with its data.
+/// The options with which backends were opened in a data directory. If the configuration switches to another backend,
+/// the saved options are needed to read the data of the backend that was used before; a plugin cannot even be loaded
+/// without them. They may contain secrets, so a backend's options are removed together with its data.
+///
+/// A backend is identified by its `type` and its `marker`, the identifier that it writes to the directory's
+/// `FolderMarker`.
 package struct SavedBackendOptions {
     private static let maximumBytes = 1 << 20
 

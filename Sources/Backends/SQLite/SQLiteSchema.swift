@@ -2,7 +2,8 @@
 import CSQLite
 import KVProtocols
 
-/// The database schema: two tables that are easy to read with the `sqlite3` shell. For example:
+/// The database schema. Its two main tables, `records` and `metadata`, are easy to read with the `sqlite3` shell. For
+/// example:
 ///
 ///     SELECT partition, key, CAST(value AS TEXT) FROM records
 enum SQLiteSchema {

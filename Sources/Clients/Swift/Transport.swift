@@ -53,7 +53,8 @@ package final class Transport: Sendable {
             } catch {
                 throw TransportFailure(error)
             }
-            // Stop waiting for a connection before the deadline, so that a write is known to be unsent.
+            // Stop waiting for a connection before the deadline. If none is available, the failure then shows that the
+            // request was never sent, whereas a timeout would leave a write's outcome unknown.
             let connectDeadline: NIODeadline = min(
                 .now() + TimeAmount(Self.maximumConnectTimeout), deadline - TimeAmount(timeout / 4))
             return try await pools.client(for: address)

@@ -24,7 +24,8 @@ package struct JoinConfiguration {
     /// The text of a configuration template with the settings that joining nodes inherit. Backend options are omitted,
     /// because they can contain secrets.
     package static func template(of cluster: ClusterConfiguration) -> String {
-        // A joined node never creates a cluster, so it does not need `allow_bootstrap`.
+        // A joined node never creates a cluster, so it does not need `allow_bootstrap`. Passing `true`, the default,
+        // omits that key.
         var template = JoinConfiguration(cluster: cluster.clusterJSON(allowingBootstrap: true))
         template.set(controller: cluster.controlAddresses[0].description, url: cluster.consoleURLs[0])
         let limits = cluster.nodes.map(\.limits)

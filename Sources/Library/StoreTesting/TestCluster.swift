@@ -22,7 +22,8 @@ public import Logging
 /// - Parameters:
 ///   - count: the number of nodes, from 1 to 16.
 ///   - policy: the number of replicas and the quorums.
-///   - backend: returns a node's backend for its data directory. The default is `lmdb`, or `file` without that trait.
+///   - backend: returns a node's backend for its data directory. The default is `lmdb`, or `file` if the package is
+///     built without the `LMDB` trait.
 ///   - settings: further settings for every node, as for `StoreNode`.
 ///   - logger: receives the nodes' logs. By default, only errors and the audit trail are logged.
 ///   - body: the test.

@@ -1,7 +1,7 @@
 import KVProtocols
 
 /// How a member handles messages: the fences, which apply to every rule, and the promises and writes of rules 1, 2, 8
-/// and 9.
+/// and 9. The fences and the numbered rules are defined in docs/maintainers/protocol.md.
 extension PartitionMachine {
     /// The amount by which one message can raise `counterCeiling`.
     private static let counterCeilingStep: UInt64 = 1 << 20
@@ -252,7 +252,8 @@ extension PartitionMachine {
         turn.sendWhenDurable(
             .promised(replica.digestAtPromise(store: turn.store), turn.store.register), to: from, header)
         if let register = turn.store.register.value, register.isLarge {
-            // This message overtakes the large promise, and makes the candidate keep waiting. Older releases ignore it.
+            // The promise contains a large transaction record, so it may be slow to arrive. This small message
+            // overtakes it, and makes the candidate keep waiting. Older releases ignore this message.
             turn.send(.preVoteGranted, to: from, header)
         }
         guard transfersLogs else { return }

@@ -27,8 +27,9 @@ package enum SessionResult: Sendable {
     /// The put or renewal is durable.
     case stored(SessionReceipt)
     case deleted
-    /// Nothing was written, because the client's receipt is outdated. The payload is the receipt of the stored record.
-    /// If an earlier renewal by the client had an unknown outcome, this is that renewal's receipt.
+    /// Nothing was written, because the client's receipt is outdated. The associated value is the receipt of the record
+    /// that is stored now. If an earlier renewal took effect but its outcome was unknown to the client, this is that
+    /// renewal's receipt.
     case outdated(SessionReceipt)
     /// The key is absent, another writer has replaced it, or the operation was rejected or has an unknown outcome.
     case failed(OperationResult)

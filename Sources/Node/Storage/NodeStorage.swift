@@ -23,7 +23,8 @@ public final class NodeStorage {
         /// The seed of the hash function for partition digests. It is derived from the cluster's name, and is the same
         /// on every node. If the seed has changed since the last start, the digests are recomputed.
         public var seed: UInt64
-        /// The size of a journal segment. The journal keeps at least two such files, counting spares, if they fit.
+        /// The size of a journal segment file. If the disk has space, the journal keeps at least two files of this
+        /// size, counting spare files that are not in use yet.
         public var segmentBytes: Int
         /// The limit for the overlay's estimated memory. Above it, `isOverLimit` is true.
         public var overlayLimitBytes: Int
@@ -40,8 +41,8 @@ public final class NodeStorage {
         public var flushBytes: Int
         /// How long the journal and the flusher wait before they retry a write to a full disk, in milliseconds.
         public var retryMilliseconds: Int
-        /// The scrub's read rate, in bytes per second. For this rate, 8 KiB are added to the size of each record. 0
-        /// disables the scrub.
+        /// The scrub's read rate, in bytes per second. Each record counts as its size plus 8 KiB. A rate of 0 disables
+        /// the scrub.
         public var scrubBytesPerSecond: Int
         /// The minimum time from the beginning of one scrub pass to the next, in milliseconds.
         public var scrubPassMilliseconds: UInt64

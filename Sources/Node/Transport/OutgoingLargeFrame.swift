@@ -1,8 +1,8 @@
 internal import KVProtocols
 internal import NIOCore
 
-/// A part of a large frame of messages. Each part is sent in a separate frame, so that other messages can be sent in
-/// between.
+/// A *piece*: a header and one part of the content of a large frame of messages. Each piece is sent in a frame of its
+/// own, so that other messages can be sent in between.
 ///
 ///     0  length of the whole content u32   4  offset of this part u32   8 the part
 ///

@@ -218,8 +218,9 @@ final class Listener: ClientHost {
         loop.assumeIsolated().scheduleTask(in: .milliseconds(Self.sweepIntervalMilliseconds)) { [self] in sweep() }
     }
 
-    /// Updates `isCutOffFromQuorum`. While polls of the leader fail, it checks the node's links to its peers. Failed
-    /// polls alone prove nothing: they also occur in an election, and behind a large message on a slow link.
+    /// Updates `isCutOffFromQuorum`. While this listener's polls of the leader fail, which leaves `client.listeners`
+    /// empty, it checks the node's links to its peers. Failed polls alone prove nothing: polls also fail during an
+    /// election, and when they wait behind a large message on a slow link.
     private func checkLinks() {
         guard client.listeners.isEmpty else { return updateCutOffState(isCutOff: false) }
         guard !exchange(&isCheckingLinks, with: true) else { return }
@@ -249,7 +250,8 @@ final class Listener: ClientHost {
         }
     }
 
-    /// Calls `completion` with the number of followers that have a write when it is acknowledged.
+    /// Calls `completion` with the number of followers that must store a write before it is acknowledged: the write
+    /// quorum minus the leader.
     func countAcknowledgingFollowers(_ completion: @escaping (Int) -> Void) {
         loop.makeFutureWithTask { [node, root = layout.rootKey] in await node.replication(at: root)?.writeQuorum }
             .assumeIsolated().whenSuccess { completion(($0 ?? 1) - 1) }

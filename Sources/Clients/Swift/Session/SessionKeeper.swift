@@ -1,7 +1,8 @@
 internal import KVProtocols
 
 /// Does a session's I/O. It sends the puts, renewals and deletes that the state machine (`SessionLedger`) produces, and
-/// records their results there.
+/// records their results there. A successful put or renewal returns a *receipt*, which identifies the written record
+/// and is needed to renew or delete the key.
 struct SessionKeeper: Sendable {
     let ledger: Monitor<SessionLedger>
     private let connection: any StoreConnection

@@ -104,8 +104,8 @@ struct LocalConnection: StoreConnection {
         return try unwrapResultField(result.version)
     }
 
-    /// Runs a put that keeps the key's expiry. It uses the same method as the HTTP API, because that works at every
-    /// cluster level, whereas `Operation.keptExpiry` does not.
+    /// Runs a put that keeps the key's expiry. Like the HTTP API, it uses a read followed by a compare-and-swap,
+    /// because that works at every cluster level, whereas `Operation.keptExpiry` does not.
     private func putKeepingExpiry(_ operation: Operation) async throws(StoreError) -> Version {
         try await retrying(isWrite: true) { attempt throws(StoreError) in
             let (executed, _) = try await attempt.listener.perform(isWrite: true, within: attempt.timeout) {

@@ -1,8 +1,10 @@
 import KVProtocols
 
-/// Delays returning leadership to peers that disconnect repeatedly, because each failover can fail client writes.
+/// Delays transferring leadership back to peers that disconnect repeatedly, because each failover can fail client
+/// writes.
 ///
-/// The current leader keeps this history, so it also covers a peer that is in a crash loop. Elections are not delayed.
+/// The current leader keeps the history of disconnections, so the delay also applies to a peer that is in a crash loop.
+/// Elections are not delayed.
 struct LeadershipBackoff {
     private struct Peer {
         /// How long the peer must stay connected before it regains leadership, in milliseconds.
@@ -15,7 +17,8 @@ struct LeadershipBackoff {
     private static let maximumDelayMilliseconds: UInt64 = 60_000
     /// Failures are forgotten once the peer has stayed connected for this long beyond its delay.
     private static let stableMilliseconds: UInt64 = 60_000
-    /// A gap of this length between turns counts as a pause of this node, which may make peers close their links.
+    /// If this much time passes between two turns of the event loop, this node is considered to have been paused. A
+    /// pause may make peers close their links.
     private static let pauseMilliseconds: UInt64 = 500
     /// How long after a pause disconnections are ignored: the time that this node takes to notice the closed links.
     private static let graceMilliseconds: UInt64 = 2_000

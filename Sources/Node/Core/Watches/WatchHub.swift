@@ -13,7 +13,8 @@ final class WatchHub {
         /// The size of a watcher's queue at which the watcher detaches from its feed. It then catches up with its own
         /// polls.
         var queueBytes: Int = 4 << 20
-        /// The size of all queues together beyond which only idle watchers get further changes.
+        /// The limit on the size of all queues together. Beyond it, a watcher gets further changes only if its queue is
+        /// empty and its client is waiting for a delivery.
         var totalBytes: Int = 64 << 20
         /// The maximum number of concurrent polls by detached watchers to one leader.
         var catchUpPollsPerLeader: Int = 16

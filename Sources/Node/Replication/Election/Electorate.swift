@@ -72,7 +72,8 @@ struct Electorate: Hashable, Sendable {
     /// How many of the current members are in the set.
     func memberCount(_ set: Set) -> Int { (set & members).nonzeroBitCount }
 
-    /// Whether enough of the nodes in `set` are in `nodes`. `size` returns the required number for the size of `set`.
+    /// Whether `nodes` contains enough of the nodes in `set`. `size` returns how many are enough, given the size of
+    /// `set`.
     private func containsEnough(_ nodes: Set, _ set: Set, _ size: (Int) -> Int) -> Bool {
         (nodes & set).nonzeroBitCount >= size(set.nonzeroBitCount)
     }

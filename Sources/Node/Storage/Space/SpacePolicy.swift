@@ -59,7 +59,8 @@ package struct SpacePolicy: Hashable, Sendable {
     package var flushBacklog = Level.belowLimit
     /// Whether the backend currently accepts no writes.
     package var isFlushBlocked = false
-    /// Whether half of the ballast is used up, so that the rest is for deletes.
+    /// Whether half of the ballast (disk space set aside for when the disk is full) is used up. The rest is then kept
+    /// for deletes.
     package var acceptsDeletesOnly = false
     /// The disk's free space; `nil` if the disk does not report its size, or if the write is too small for the free
     /// space to matter.
@@ -74,8 +75,9 @@ package struct SpacePolicy: Hashable, Sendable {
         case .writable: break
         }
         if write.isBlockedByPeers { return .full }
-        // On a low disk, only writes that free space get this far. They ignore the write buffer's limit, because the
-        // flush of the buffer needs the space that they free. The journal's space still bounds them.
+        // On a low disk, the only writes that get this far are those that release disk space. They ignore the write
+        // buffer's limit, because flushing the buffer needs the space that they release. The journal's space still
+        // bounds them.
         if disk == .low { return .accept }
         if writeBuffer == .overTwiceLimit { return .overloaded }
         if writeBuffer == .overLimit, isFlushBlocked || !write.fitsPartitionAllowance { return .overloaded }

@@ -1,7 +1,8 @@
 /// A marker that replaces the root record while a restore writes a database's records. Every group commit and reclaim
 /// step compares the root, so none that started before the marker was written can succeed afterwards.
 package struct RestoreMarker: Hashable, Sendable {
-    /// The header of a root with no numbered databases, which older releases reject as corrupt.
+    /// The first bytes of a marker. They encode a root with no numbered databases, so older releases reject the marker
+    /// as a corrupt root.
     private static let header: Bytes = Envelope.header(.root) + [0]
 
     /// The restore's ID. A run of the restore command can resume an earlier run that has the same restore ID.

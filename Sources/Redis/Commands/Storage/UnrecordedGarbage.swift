@@ -11,8 +11,9 @@ package struct UnrecordedGarbage {
 
     package init() {}
 
-    /// Removes the reclaim tasks that the current request has written for trees. Instead, it deletes as many of the
-    /// trees' pages as the request's write limit allows, and remembers the trees that have pages left.
+    /// Replaces the reclaim tasks that the current request has written for trees with direct deletes. It removes those
+    /// tasks, deletes as many of the trees' pages as the request's write limit allows, and remembers the trees that
+    /// have pages left.
     package init(replacingTasksOf keyspace: Keyspace) throws {
         let (records, layout) = (keyspace.records, keyspace.layout)
         var remainingScans = Self.maximumScans
