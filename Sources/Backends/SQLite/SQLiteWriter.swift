@@ -142,10 +142,10 @@ final class SQLiteWriter: @unchecked Sendable {
             preallocator.didCommit()
         } catch {
             try rollBack(after: error)
-            // A full disk fails the commit before the log's commit record is written, and a failed sync reports a
-            // different code. The only exception is a lack of space for the WAL index, which is detected after the
-            // commit record is written. Recovery after a crash may then restore the batch, which leads to the same
-            // state as retrying the batch.
+            // After a disk-full error, the batch counts as rolled back: a full disk fails the commit before the log's
+            // commit record is written, and a failed sync reports a different code. Only a lack of space for the WAL
+            // index is detected after the commit record is written. Recovery after a crash may then restore the batch,
+            // which leads to the same state as retrying the batch.
             guard error.isDiskFull || error.isBusy else { throw .unknown(error) }
             throw .rolledBack(error)
         }

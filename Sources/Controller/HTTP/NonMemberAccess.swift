@@ -10,7 +10,8 @@ enum NonMemberAccess {
         guard request.method == .get else { return nil }
         switch request.path {
         case "/health":
-            // `kv node --join` probes for a controller, and needs no more than this field.
+            // `kv node --join` requests `/health` to probe for a controller. For that, a response with only an empty
+            // `cluster` field is enough.
             return .response(try JSON.response(["cluster": ""]))
         case "/join":
             // The controller responds only if the invitation is valid.

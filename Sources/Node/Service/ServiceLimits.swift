@@ -22,7 +22,8 @@ package enum ServiceLimits {
 
     /// The maximum total size of the values that one batch or listing returns. A single value may exceed this limit.
     package static let maximumResponseValueBytes = 4 << 20
-    /// The allowed numbers of keys and groups in a page.
+    /// The allowed numbers of entries in a listing's page. An entry is a key, or a group of keys that share a prefix up
+    /// to the delimiter.
     package static let pageSizeRange = 1...1_000
     /// The allowed lengths to which a listing may truncate values, in bytes.
     package static let previewLengthRange = 1...4_096

@@ -48,7 +48,8 @@ struct NodeSet {
             _ = try await client.request(
                 .post, "/join?name=\(name)-\(number)&configured=true&ttl=\(Self.invitationTTLSeconds)")
         }
-        // If nodes are being added, the readiness probe of the new last node already delays a rolling restart.
+        // Skip the restart check if nodes are being added, because the readiness probe of the new last node then
+        // already delays a rolling restart.
         if let last = members[count - 1], missing.isEmpty { try await requireSafeToRestart(last) }
     }
 

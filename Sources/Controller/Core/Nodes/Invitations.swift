@@ -44,8 +44,8 @@ struct Invitations {
     /// How far the cluster trusts the heartbeat's sender, based on everything that the controller's state records about
     /// the sender's name.
     func standing(of heartbeat: Heartbeat) -> Standing {
-        // The name of a node that a recovery has dropped may still be configured, or may belong to the node's
-        // successor. The name must not make the dropped node trusted.
+        // The name of a node that a recovery has dropped may still be configured, or may now belong to the node that
+        // replaced it. The dropped node must not be trusted because of that name.
         let isSplitOff: Bool = view.clusterMap.map { $0.hasDropped(heartbeat) || $0.isDropped(by: heartbeat) } ?? false
         return min(standingByName(of: heartbeat), isSplitOff ? .unknown : .member)
     }
@@ -146,8 +146,8 @@ struct Invitations {
         }
         if let reason = clusterMismatchReason(ticket) { return reason }
         if let record = view.state.node(named: heartbeat.name) {
-            // For a node that was down during a recovery, the recovered state has the incarnation, but not the
-            // invitation.
+            // Accept a matching incarnation too: if the node was down during a recovery, the recovered state has its
+            // incarnation, but not the ID of the invitation with which it joined.
             if record.incarnation == heartbeat.incarnation { return nil }
             if record.invitation == ticket.invitation, !record.isRemoved { return nil }
         }

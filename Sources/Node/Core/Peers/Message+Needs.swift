@@ -3,7 +3,8 @@ import KVReplication
 
 /// The properties of a replication message that the node checks before a state machine sees the message.
 extension Message {
-    /// The minimum cluster level for storing the message's contents; `nil` if all releases can read them.
+    /// The minimum cluster level for storing the message's contents; `nil` if all releases can read them. Transaction
+    /// records need a minimum level, and so do memberships with their own quorum sizes (`isSized`).
     var requiredLevel: Int? {
         if case .register = self { return ClusterLevel.transactions }
         return membership?.isSized == true ? ClusterLevel.quorums : nil
@@ -23,8 +24,8 @@ extension Message {
         }
     }
 
-    /// The keys that the recipient looks up, and whether it needs their values. Omitting a key is safe, but its lookup
-    /// then blocks the event loop.
+    /// The keys that the recipient will look up, so that they can be prefetched, and whether it needs their values.
+    /// Omitting a key is safe, but its lookup then blocks the event loop.
     var lookups: (keys: [Key], values: Bool) {
         switch self {
         case .accept(let key, _), .copy(let key, _): ([key], false)

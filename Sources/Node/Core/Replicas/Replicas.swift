@@ -5,6 +5,8 @@ import KVPeers
 import Logging
 
 /// Creates and steps the state machines of this node's partitions, and delivers their messages.
+///
+/// A *turn* is one iteration of the node's core loop, which handles one batch of commands.
 final class Replicas {
     /// The callbacks for the state machines' output other than messages. None of them may step a state machine.
     struct Observers {
@@ -92,7 +94,8 @@ final class Replicas {
 
     func install(_ map: ClusterMap) {
         // Quorum sizes come from the map, never from this node's configuration file. A leader that used different sizes
-        // could mistake an uncommitted write for a committed one.
+        // could mistake an uncommitted write for a committed one. `unsizedPolicy` applies to the memberships that have
+        // no quorum sizes of their own.
         stepAll(.policy(map.unsizedPolicy))
         for replica in all { replica.setVerifiesReads(verifiesReads) }
         for replica in all { replica.setTransfersLogs(transfersLogs) }

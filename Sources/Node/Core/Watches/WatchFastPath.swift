@@ -1,10 +1,10 @@
 package import NIOCore
 
-/// Lets a watch send small reports directly from its connection's event loop. Waking the watch's task costs more than
-/// writing a heartbeat, and a node writes heartbeats for every watcher.
+/// Lets a watch send small `WatchReport`s directly from its connection's event loop. A node writes heartbeats to every
+/// watcher, and waking the watch's task costs more than writing such a heartbeat.
 package struct WatchFastPath: Sendable {
-    /// The size of the largest delivery that may use the fast path, in bytes as `ChangeBatch` counts them. Even after
-    /// escaping, such a delivery is too small to need a `MemoryLease`.
+    /// The size of the largest report that may use the fast path, in bytes as `ChangeBatch` counts them. Even after
+    /// escaping, such a report is too small to need a `MemoryLease`.
     static let maximumBytes: Int = 8 << 10
 
     let loop: any EventLoop

@@ -1,8 +1,9 @@
 import KVProtocols
 
-/// The progress of a sync, in which a new leader learns the chosen record of every key (rule 7) if the digests in the
-/// promises differ. The recent changes are compared first. Buckets that also differ in other keys are then walked:
-/// compared key by key, one page at a time.
+/// The progress of a sync, in which a new leader learns the chosen record of every key (rule 7 of
+/// docs/maintainers/protocol.md). It is needed if the digests in the members' promises differ. The recently changed
+/// keys are compared first. Digest buckets that also differ in other keys are then walked: compared key by key, one
+/// page at a time.
 struct Sync: Sendable {
     /// The members that take part, this node included, as bits.
     let participants: Electorate.Set
@@ -58,9 +59,11 @@ struct Sync: Sendable {
         sentAt = now
     }
 
-    /// Removes the pages and returns each key in the range that all of them cover, with each participant's version.
-    /// Returns `nil` until every participant has sent a page or abstained, and enough have sent a page to guarantee
-    /// that the pages contain every chosen record.
+    /// Removes the pages and merges them.
+    /// - Returns: in `listed`, each key in the range that all pages cover, with each participant's version. In
+    ///   `horizon`, the inclusive end of that range, or `nil` if no pages follow. The whole result is `nil` until every
+    ///   participant has sent a page or abstained, and enough have sent a page to guarantee that the pages contain
+    ///   every chosen record.
     mutating func takePages(_ electorate: Electorate, leader: Electorate.Set, peers: [PeerProgress]) -> (
         listed: [KeyVersions], horizon: Key?
     )? {

@@ -9,8 +9,8 @@ struct JournalDirectory: Sendable {
 
     func open(_ name: String) throws(StorageError) -> any StorageFile { try disk.open("\(path)/\(name)") }
 
-    /// Opens an unused file. Returns `nil` if the file does not exist, because an operator may delete an unused file to
-    /// free space.
+    /// Opens a file that holds no needed entries: a spare segment or the journal's reserve. Returns `nil` if the file
+    /// does not exist, because an operator may delete such a file to free space.
     func openUnused(_ name: String) throws(StorageError) -> (any StorageFile)? {
         do {
             return try open(name)

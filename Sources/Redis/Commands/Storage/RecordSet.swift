@@ -10,7 +10,9 @@ package protocol RecordSource: AnyObject {
     /// `reach` is the last key examined, after which the next scan continues, or `nil` at the end. A page may be empty
     /// although more keys follow.
     func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?)
-    /// Called periodically, before the group commit's work reaches `total`. Throwing interrupts the group commit.
+    /// Called periodically while a group commit runs. Throwing interrupts the group commit.
+    /// - Parameter total: the units of work that `RequestBudget` has charged to the group commit, including the work
+    ///   that is about to be done.
     func willWork(total: Int) throws
 }
 

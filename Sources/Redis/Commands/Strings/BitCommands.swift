@@ -71,7 +71,8 @@ enum BitCommands {
         var (result, size) = (Bytes(), 0)
         for position in 3..<arguments.count {
             var source = try context.get(arguments[position], as: .string)?.payload ?? []
-            // A repeated key is read once, so the limit on reads does not bound the work.
+            // A source key that is listed several times counts towards the read limit only once, so that limit does not
+            // bound the work.
             size += max(source.count, result.count)
             guard size <= context.limits.readBytes else {
                 throw CommandAbort.overLimit("combines more than \(context.limits.readBytes) bytes")

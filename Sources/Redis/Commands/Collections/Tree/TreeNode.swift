@@ -1,6 +1,6 @@
-/// The location of a key or value in a node. A field is stored as a varint, `length << 1 | isLong`. A short field's
-/// bytes follow. A long field's bytes are in a separate record, so the varint is followed by a prefix of the bytes
-/// (with its length), the record's page number (varint) and the record's stamp.
+/// The location of a key or value in a B-tree node (`TreeNode`). A field is stored as a varint, `length << 1 | isLong`.
+/// A short field's bytes follow. A long field's bytes are in a separate record, so the varint is followed by a prefix
+/// of the bytes (with its length), the record's page number (varint) and the record's stamp.
 ///
 /// A *stamp* is a random number that is stored both in a record and in the link to it, so that a stale record is
 /// detected.
