@@ -28,7 +28,8 @@ public enum BackendRegistry {
         #if LMDB
         list.append(FolderMarker.guarding(LMDBBackend.factory))
         #endif
-        // The type `plugin` writes the same marker for this library, so either configuration opens the directory.
+        // Loading the RocksDB library with the type `plugin` writes the same marker as the type `rocksdb`, so either
+        // type can open the directory.
         list.append(FolderMarker.guarding(RocksDBPlugin.factory()) { _ in RocksDBPlugin.marker })
         list.append(
             FolderMarker.guarding(PluginBackend.factory) { context throws(StorageError) in

@@ -2,7 +2,8 @@ import KVProtocols
 import KVMeasure
 
 extension BenchStore {
-    /// Runs the operations of a cell, which is one combination of value size, mix and number of writers.
+    /// Runs the operations of a cell, which is one combination of value size, mix and number of writers. The mix `load`
+    /// fills the store by writing the keys in order.
     func run(_ cell: BenchCell, _ plan: BenchPlan, writerCountIndex: Int) throws(StorageError) -> BenchResult {
         switch cell.mix {
         case .load:

@@ -21,7 +21,7 @@ struct NodeCall: Sendable {
     private var headerFields: [(name: String, value: String)]
     let body: ByteBuffer
     let deadline: NIODeadline
-    /// The client against whose stream limit a streamed response counts.
+    /// The client that made the request. A streamed response counts toward this client's limit on streams.
     let client: EventStreams.Client
     let isStream: Bool
     /// A check that returns whether the controller has moved since the request was made. It is `nil` unless the request

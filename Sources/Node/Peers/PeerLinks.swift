@@ -17,12 +17,13 @@ public protocol PeerLinks: Sendable {
     /// That is safe, because every sender resends messages that get no reply.
     func send(_ messages: [PeerMessage], to node: NodeID)
 
-    /// Whether a queue to the peer is at least half full. The other half is reserved for replication.
+    /// Whether a queue to the peer is at least half full. Large read results are then rejected, so that the other half
+    /// remains available for replication.
     func isCongested(_ node: NodeID) -> Bool
 
-    /// Records the last journal position that a peer announced. If the peer's handshake is later rejected for a low
-    /// boot counter, the mark is sent back to it. Without the mark, the peer would not detect that its data directory
-    /// was rolled back, and could vote with nodes that are unaware of the rollback.
+    /// Records the last journal position (`mark`) that a peer announced. If the peer's handshake is later rejected
+    /// because its boot counter is too low, the mark is sent back to the peer. Without the mark, the peer would not
+    /// detect that its data directory was rolled back, and could vote with nodes that are unaware of the rollback.
     func remember(_ mark: JournalMark)
 }
 

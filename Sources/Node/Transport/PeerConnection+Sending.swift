@@ -3,7 +3,9 @@ internal import Glibc
 internal import KVProtocols
 internal import NIOCore
 
-/// The sending side: small messages share frames, and the pieces of large messages are interleaved with those frames.
+/// The sending side: small messages share frames. A large message is written in *parts*. Each part is sent as a
+/// `PeerPiece`, so that frames of small messages can be interleaved with the parts, unless the cluster level is too low
+/// for pieces.
 extension PeerConnection {
     struct SendState {
         fileprivate var waiting: [PeerMessage] = []

@@ -50,9 +50,11 @@ final class PeerLink {
     /// connections.
     var isUp: Bool { outgoing?.isEstablished == true && incoming != nil }
 
-    /// Whether the inbound connection with this `PeerHello.generation` comes from the process that responds at the
-    /// peer's address. Returns `nil` if there is no connection to that process, or if the process runs release 0.2.0 or
-    /// older, whose welcome only repeats the hello's generation.
+    /// Whether the inbound connection with this `PeerHello.generation` comes from the same process that this node
+    /// reaches by dialing the peer's address. That process identifies itself in the `generation` of its welcome.
+    ///
+    /// Returns `nil` if there is no connection to that process, or if the process runs release 0.2.0 or older, whose
+    /// welcome only repeats the hello's generation.
     func isProcessAtAddress(_ generation: UInt64) -> Bool? {
         guard let outgoing, outgoing.isEstablished, outgoing.generation == PeerHello.processID(of: outgoing.generation)
         else { return nil }

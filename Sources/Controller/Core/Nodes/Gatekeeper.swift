@@ -166,7 +166,7 @@ final class Gatekeeper {
         else {
             throw need.error
         }
-        // A node that was rejected because of its data directory still has that directory.
+        // Repeat an earlier rejection, because the node still has the data directory for which it was rejected.
         if let reason = admission.rejections[heartbeat.name] { return reject(heartbeat, reason) }
         if heartbeat.cluster == store.state.cluster, let record = store.state.node(named: heartbeat.name),
             !record.isRemoved,
@@ -178,9 +178,11 @@ final class Gatekeeper {
         return HeartbeatReply(verdict: .welcome, cluster: store.state.cluster, node: heartbeat.node)
     }
 
-    /// The reply to a node whose data directory was restored from a copy, until the node has taken its new incarnation
-    /// from the map; `nil` for any other node. A node that still runs on the original directory has not seen the
-    /// recovery's fence, and is rejected.
+    /// The reply to a node whose data directory was restored from a copy, and that has not yet taken its new
+    /// incarnation from the map; `nil` for any other node.
+    ///
+    /// A process that still runs on the original directory has the same old incarnation. It is rejected, because only
+    /// the restored copy has stored the fence epoch of the recovery that assigned the new incarnation.
     private func renewalReply(to heartbeat: Heartbeat) -> HeartbeatReply? {
         guard let record = store.state.node(named: heartbeat.name), let renewal = record.renewal,
             heartbeat.node == record.id,

@@ -1,8 +1,10 @@
 import KVProtocols
 
-/// Rule 14: no operation is evaluated on the basis of the leader's backend alone. The leader sends a claim, which is a
-/// checksum of its versions of the operation's keys, with the confirmation round, and a second replica confirms the
-/// claim. If no replica does, the leader attests the versions: it checks them against its own `RangeSums`.
+/// Implements protocol rule 14: no operation is evaluated on the basis of the leader's backend alone.
+///
+/// A *claim* is a checksum of the leader's versions of the operation's keys. The leader sends the claim with the round
+/// of messages that confirms its leadership (the confirmation round), and a second replica confirms the claim. If no
+/// replica does, the leader *attests* the versions: it checks them against its own `RangeSums`.
 extension Leadership {
     enum Lookup {
         case verified(Record?)
@@ -81,7 +83,8 @@ extension Leadership {
         return lowest
     }
 
-    /// Stops waiting for slow replicas, and retries the operations that waited for a scan.
+    /// Stops waiting for slow replicas to confirm claims. Also retries the operations whose attestation was waiting for
+    /// a scan of the key's range.
     mutating func tickVerification(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         replica.claims.closeRounds(
             abandoningUpTo: min(confirmation.confirmedRound, (routing.firstWithheldRound ?? .max) - 1))

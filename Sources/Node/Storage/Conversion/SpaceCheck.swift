@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// Keeps a copy of the backend from taking the disk space that the node needs for writes.
+/// Checks the free disk space for copying the backend, so that the copy does not take the space that the node needs for
+/// writes.
 struct SpaceCheck {
     /// The number of inodes that must be free. One step of a copy creates at most this many files.
     private static let minFreeInodes: UInt64 = 6_000

@@ -53,7 +53,10 @@ final class Journal {
 
     /// Takes the result of `JournalRecovery` and starts a new segment after the recovered ones, so that the remains of
     /// a torn write can never be mistaken for a frame.
-    /// - Parameter freeBallast: frees space on a full disk, and returns whether it freed any.
+    /// - Parameters:
+    ///   - unit: the size in bytes from which `smallSegmentBytes` is derived; see `Reserves.defaultUnitBytes`.
+    ///   - freeBallast: frees the ballast, which is a file that sets aside space for when the disk is full. Returns
+    ///     whether it freed any space.
     /// - Throws: `.full`, or any other error that prevents a new segment.
     init(
         _ recovered: JournalRecovery, segmentBytes: Int,

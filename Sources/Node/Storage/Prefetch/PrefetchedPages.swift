@@ -23,7 +23,7 @@ struct PrefetchedPages {
         var unpatchedFlushes: [Changes] = []
     }
 
-    /// The maximum number of pages that are examined although they start before the requested key. Such a page may
+    /// The maximum number of pages that start before the requested key and that `findPage` examines. Such a page may
     /// still cover the request.
     private static let maxEarlierPages = 8
 

@@ -41,7 +41,7 @@ package final class CursorTable {
     /// read-only tokens.
     private var unusedPools: [Pool]
     /// The cursors that a client has used, in two pools, of which the second is for read-only tokens. They are needed
-    /// only if the command runs again.
+    /// only if a command is repeated with the same cursor.
     private var usedPools: [Pool]
     private var random: SplitMix64
 

@@ -1,8 +1,8 @@
 import KVProtocols
 import KVRedisCommands
 
-/// The committed writes of a write set that a full disk has no space for, indexed by key. Commands read them from
-/// memory through a `PendingView`, so reads continue, and deletes can free space.
+/// The writes of a committed `WriteSet` that cannot be applied yet because a disk is full, indexed by key. Commands
+/// read them from memory through a `PendingView`, so reads continue, and deletes can free space.
 final class PendingWrites {
     struct Write {
         let key: Key
@@ -12,7 +12,7 @@ final class PendingWrites {
     }
 
     let id: UInt64
-    /// The writes, sorted by key. The current marker decides which of them are still pending.
+    /// The writes, sorted by key. The current `WriteSetMarker` determines which of them are still pending.
     private let writes: [Write]
     private let steps: Set<Int>
 
