@@ -25,8 +25,9 @@ package enum BenchMix: String, Sendable, CaseIterable {
     var hasWrites: Bool { self != .read && self != .scan }
 }
 
-/// The parameters of a benchmark that compares backends with their baselines. Each combination of value size, mix and
-/// number of writers is a cell (`BenchCell`).
+/// The parameters of a benchmark that compares backends with their baselines, such as direct calls to the library that
+/// a backend wraps. Each combination of value size, mix and number of writers is a cell (`BenchCell`). "Writers" means
+/// concurrent callers, even in a mix that only reads.
 package struct BenchPlan: Sendable {
     /// The number of entries in a scanned page.
     package static let entriesPerPage = 100
@@ -104,7 +105,8 @@ package struct BenchResult: Sendable {
     package var bytesWritten: UInt64?
     /// The bytes allocated in the directory after the measurement.
     package var bytesOnDisk: UInt64?
-    /// The number of keys that occupy `bytesOnDisk`. A slow store has fewer, because a load stops at the time limit.
+    /// The number of keys that occupy `bytesOnDisk`. A slow store has fewer keys, because the mix that fills the store
+    /// stops at the time limit.
     package var storedKeys: Int?
     /// The growth in bytes of this process's private resident memory; `nil` if the system doesn't report it.
     package var privateMemoryGrowth: Int64?

@@ -98,6 +98,8 @@ struct PlannerPass {
     // MARK: Moves in progress
 
     /// Finishes, reverts or redirects the partition's move in progress, if that is possible now.
+    /// - Parameter isRepair: whether the move was started to replace missing replicas. Such a move is reverted if all
+    ///   previous members are live again and none is draining.
     mutating func advanceMove(_ partition: Int, isRepair: Bool) {
         let membership = partitions[partition]
         guard let previous = membership.previous else { return }

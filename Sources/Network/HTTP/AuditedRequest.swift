@@ -9,8 +9,8 @@ internal import NIOCore
 /// A request that belongs in the audit trail. Confined to the request's task.
 ///
 /// The server audits every method other than GET and HEAD, except on `exemptPrefixes` and `exemptPaths`. A new route is
-/// therefore audited automatically, under its method and path until it gets a name in `actionNames`. The only audited
-/// read is the export of tokens.
+/// therefore audited automatically. Its method and path serve as the action's name unless `actionNames` has an entry
+/// for it. The only audited read is the export of tokens.
 package final class AuditedRequest {
     /// The header that carries the client's address in a forwarded request. Its name begins with `x-` because older
     /// servers reject unknown headers that begin with `kv-`.

@@ -30,7 +30,7 @@ extension PartitionMachine {
         leadership?.knowsAllKeys == false && replica.quorumRejection(isWrite: true) != nil
     }
 
-    /// Whether this leader is repairing a member that has responded since this time.
+    /// Whether this leader is repairing a member that has responded at or after `time`.
     public func isRepairing(since time: UInt64) -> Bool {
         (leadership?.repair?.lastProgressAt).map { $0 >= time } ?? false
     }

@@ -7,9 +7,9 @@ import KVProtocols
 /// If most connected peers send no heartbeats, this node's control port is the likely cause. Times are in milliseconds.
 struct ControlPortMonitor {
     private static let retryInterval = 1_000
-    /// How long this node waits, as a multiple of `fail_after_ms`, before it transfers leadership again if it becomes
-    /// the active controller once more. If all control ports are blocked, the controller tries each port at this
-    /// interval.
+    /// The cooldown after a leadership transfer, as a multiple of `fail_after_ms`. If this node becomes the active
+    /// controller again, it makes no further transfer until the cooldown has ended. If all control ports are blocked,
+    /// the controller therefore tries each port at this interval.
     private static let cooldownFactor = 20
 
     /// The observations since this node became the active controller.
@@ -58,8 +58,8 @@ struct ControlPortMonitor {
     }
 
     /// Returns the replica of the system partition that should take over its leadership; `nil` if no transfer is needed
-    /// now. Successors are chosen in circular order of node IDs, so that two blocked nodes do not pass leadership back
-    /// and forth. A retry skips the candidate that did not take over.
+    /// now. Successors are chosen in circular order of node IDs, so that two nodes with unreachable control ports do
+    /// not pass leadership back and forth. A retry skips the candidate that did not take over.
     mutating func takeSuccessor(of me: NodeID, among members: [NodeID], failAfter: Int, now: Int) -> NodeID? {
         guard !blockedPeers.isEmpty, now >= cooldownEnd else { return nil }
         if let transferRequestedAt = tenure.transferRequestedAt, now < transferRequestedAt + Self.retryInterval {

@@ -12,8 +12,9 @@ struct VolatileState: StatePersistence {
 }
 
 extension VolatileState {
-    /// Builds the state from this node's cluster map and its local copy of the controller's stored state
-    /// (`SystemPersistence.Head`). The map inside that record is not used, because it may be uncommitted.
+    /// Builds the state from this node's cluster map and from `record`, which is this node's local copy of the
+    /// controller's stored state (`SystemPersistence.Head`). The record also contains a map, which is not used because
+    /// it may be uncommitted.
     init(_ map: ClusterMap, record: SystemResponse) throws(StorageError) {
         var state = ControllerState(cluster: map.cluster, name: map.name)
         if let seed = try Seed(in: map) {

@@ -31,7 +31,8 @@ struct FailureReport {
         let withoutQuorum: [Int] = map.partitions.indices.filter { !assessment.partitions[$0].health.hasQuorum }
         let missing: Set<NodeID> = Set(
             withoutQuorum.flatMap { map.partitions[$0].everyone }.filter { !view.detector.isLive($0) })
-        // Only a recovery plan can report which data is lost, because it queries the nodes and states its assumptions.
+        // The advice does not state which data is lost. Only the plan of `kv recover` can report that, because it
+        // queries the nodes and states its assumptions.
         let advice: String =
             missing.isEmpty
             ? "Repair the disks or the network of the nodes that are degraded"

@@ -2,7 +2,8 @@ package import KVProtocols
 import KVSystem
 import Logging
 
-/// Runs a `Standby` on its own queue, so that a status request never waits for a controller that is blocked on a disk.
+/// Runs a `Standby`, which reports the cluster's status while no controller is available. The standby has its own
+/// queue, so that a status request never waits for a controller that is blocked on a disk.
 package actor StandbyController {
     private var standby: Standby
     private var isFailureLogged: Bool = false

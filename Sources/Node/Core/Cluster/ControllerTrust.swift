@@ -25,7 +25,8 @@ struct ControllerTrust: Sendable {
 
     /// Records the ballot of an embedded controller, and returns whether no newer controller is known. Ballots order
     /// embedded controllers, so responses from two of them are not a conflict. The newest ballot is forgotten after
-    /// `silenceTimeoutMilliseconds`, because restoring the voters' data directories from copies lowers their ballots.
+    /// `silenceTimeoutMilliseconds`, because ballots go back if the nodes that elect the controller are restored from
+    /// copies of their data directories.
     mutating func acceptBallot(_ ballot: Ballot, now: UInt64) -> Bool {
         if let newestElected, ballot < newestElected.ballot, now < newestElected.at + Self.silenceTimeoutMilliseconds {
             return false

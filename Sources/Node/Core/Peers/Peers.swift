@@ -1,7 +1,8 @@
 import KVProtocols
 import KVPeers
 
-/// Tracks which peers are connected or stopping, and queues the messages that are sent to them at the end of the turn.
+/// Tracks which peers are connected or stopping, and queues the messages that are sent to them at the end of the turn
+/// (one iteration of the node's event loop).
 final class Peers {
     private struct Batch {
         let node: NodeID

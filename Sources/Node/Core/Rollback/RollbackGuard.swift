@@ -20,7 +20,8 @@ final class RollbackGuard {
     private var history: JournalHistory
     private var marks: PeerMarks
     private var gate: StartGate
-    /// The journal position at which the history was saved with the current start of the node.
+    /// The journal position at which the history was saved after the node's current start was added to it; `nil` until
+    /// then.
     private var startPosition: UInt64?
     /// The position of the last journal entry other than a save of the peers' marks. If those saves were announced,
     /// each would cause another save on every peer, and an idle cluster would never stop writing.

@@ -33,7 +33,8 @@ final class Watcher {
     /// lists the keys only once.
     private static let resetDelayMilliseconds: UInt64 = 1_000
     /// How long a watcher may stay ahead before it detaches. A feed reaches any valid position within this time. The
-    /// position may be invalid, however, because leaders before 0.5.0 echo a position that they have not checked yet.
+    /// watcher's position may be invalid, however, because leaders that run a release before 0.5.0 echo a position that
+    /// they have not checked yet.
     private static let aheadTimeoutMilliseconds: UInt64 = 5_000
 
     let id: Int
@@ -70,7 +71,8 @@ final class Watcher {
         deliveredCursor = start
         partitions = scope.partitions(of: start.versions.count)
         // Only a poll sent after the watcher joined proves that the watcher is up to date. A watcher therefore starts
-        // detached even if it has the feed's position, unless the feed was created for it and so has the same ID.
+        // detached even if it has the feed's position. The exception is the watcher for which the feed was created,
+        // which has the same ID as the feed.
         for index in partitions where feed.id != id || start.versions[index] != feed.cursor.versions[index] {
             detachedPositions[index] = .some(start.versions[index])
         }

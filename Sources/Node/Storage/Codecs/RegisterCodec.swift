@@ -3,8 +3,8 @@ import KVProtocols
 /// The encoding of a partition's transaction record (`Register`) in the journal and in the backend, little-endian: u8
 /// format (1), version, list of entries. Each list starts with a u32 count.
 ///
-/// An entry has a list of expectations (u16 key length, key, version) and a list of writes (u16 key length, key, record
-/// header, value). A version is u64 ballot counter, u32 ballot node, u64 sequence.
+/// An entry describes one transaction. It has a list of expectations (u16 key length, key, version) and a list of
+/// writes (u16 key length, key, record header, value). A version is u64 ballot counter, u32 ballot node, u64 sequence.
 enum RegisterCodec {
     private static let format: UInt8 = 1
     /// The minimum encoded size of an expectation or a write.

@@ -64,8 +64,8 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         var isPoisoned: Bool { error.map { !JournalThread.isRetryable($0) } ?? false }
     }
 
-    /// Whether the error is temporary: space can be freed on a full disk, and a read-only disk can be remounted.
-    /// Nothing was synced, so the outcome is certain.
+    /// Whether the error is temporary: space can be freed on a full disk, and a read-only disk can be remounted. A
+    /// write that fails with such an error has synced nothing, so it is safe to retry.
     private static func isRetryable(_ error: StorageError) -> Bool { error.code == .full || error.code == .readOnly }
 
     private enum Work {

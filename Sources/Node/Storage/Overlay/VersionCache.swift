@@ -3,10 +3,11 @@ import KVProtocols
 
 /// The versions of recently written or requested keys, so that another write of the same key need not look up the
 /// replaced version in the backend. Entries may be evicted at any time. An entry that is present agrees with the
-/// overlay and the backend.
+/// overlay (the write buffer) and the backend.
 ///
 /// Each key has two possible positions in this table, and a new key evicts one of the entries if both are taken. A key
-/// is identified by a 64-bit hash that no client can predict. Memory pages are touched only as they are used.
+/// is identified by its *tag*, a 64-bit hash that no client can predict. Memory pages are touched only as they are
+/// used.
 final class VersionCache {
     private struct Entry {
         /// The hash of the key and its partition; 0 if the entry is empty.

@@ -48,9 +48,10 @@ package struct Request: Sendable {
         case transaction([Step], watches: [Watch])
         /// Reads the versions of keys.
         case watch([Bytes])
-        /// Sets the number of the sender's clients that subscribe to each topic.
+        /// Sets, for each topic, the number of subscribed clients on the node that sends this request.
         case subscribe([(topic: Topic, clients: Int)])
-        /// A request that needs no execution, because it was rejected or its client has stopped waiting.
+        /// A request that needs no execution, because it was rejected or its client has stopped waiting. The bytes are
+        /// its encoded reply.
         case responded(Bytes)
     }
 

@@ -3,8 +3,9 @@ import KVProtocols
 /// A Redis stream that a command has opened. A missing key is treated as an empty stream. Unlike other collections, a
 /// stream can also exist while it is empty.
 ///
-/// Its first tree maps `StreamID.stored` to the entry: the number of fields and values together (varint), and then each
-/// of them with a length prefix. This format is permanent. See also `StreamMetadata` and `GroupTree`.
+/// A stream is stored as up to two trees: one for its entries, and one for its consumer groups. The first tree maps
+/// `StreamID.stored` to the entry: the number of fields and values together (varint), and then each of them with a
+/// length prefix. This format is permanent. See also `StreamMetadata` and `GroupTree`.
 final class EntryStream {
     /// Once a request has written this many records, `save` stops removing the leftover items of destroyed groups, so
     /// that this cleanup cannot make the request fail.
