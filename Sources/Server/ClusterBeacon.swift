@@ -56,7 +56,8 @@ final class ClusterBeacon: ControllerLink {
     private func receivers(of heartbeat: Heartbeat) -> [NodeInfo] {
         let status: SystemStatus = base.directory.status
         guard let map = status.map, map.system != nil, heartbeat.isCopy != true else { return [] }
-        // Every member contacts the dropped nodes, because a dropped node trusts only the members of its old map.
+        // Every member contacts the dropped nodes, because a dropped node trusts only the members in the cluster map
+        // that it had before it was dropped.
         let dropped: [NodeInfo] = map.dropped ?? []
         // If this node joined by invitation and now runs the controller, it also contacts the nodes that are down.
         // Their configuration files do not list this node, so they could not find it.

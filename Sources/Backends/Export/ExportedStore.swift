@@ -1,10 +1,11 @@
 internal import KVByteStore
 internal import KVProtocols
 
-/// Adapts a `StorageBackend` to `RawStore`, the byte-level interface behind a plugin's C functions. With `P` partitions
-/// on the node, the backend has `2 P + 1`: `P` for records, `P` for partition metadata, and one for node metadata.
+/// Adapts a `StorageBackend` to `RawStore`, the byte-level interface behind a plugin's C functions. If the node has `P`
+/// partitions, the backend is opened with `2 * P + 1` partitions: `P` for records, `P` for partition metadata, and one
+/// for node metadata.
 final class ExportedStore: RawStore {
-    /// The maximum number of partitions. With more, `2 P + 1` would overflow the backend's partition IDs. No cluster
+    /// The maximum number of partitions. With more, `2 * P + 1` would overflow the backend's partition IDs. No cluster
     /// has that many.
     private static let maximumPartitions = 1 << 15 - 1
 

@@ -9,7 +9,7 @@ final class OpenDirectory: Sendable {
     let path: String
     private let descriptor: Int32
 
-    /// Opens a directory; its last component must not be a link.
+    /// Opens the directory at `path`. Unlike the names inside the directory, `path` may be a symbolic link.
     init(opening path: String) throws(StorageError) {
         self.path = path
         descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)

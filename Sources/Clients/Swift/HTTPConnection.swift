@@ -163,7 +163,7 @@ struct HTTPConnection: StoreConnection {
         }
     }
 
-    /// Marks the address as failed in the routing state, but only if another server might not return this error.
+    /// Marks the address as failed in the routing state, unless every other server would return the same error.
     func recordServerFailure(_ error: StoreError, at address: ServerAddress) {
         guard ![.conflict, .invalid, .refused].contains(error.kind), !error.isCancelled,
             error.code != Reply.batchFullCode

@@ -117,8 +117,8 @@ struct EnrollmentEndpoints {
             .conflict, "conflict", "this cluster does not use tokens; set cluster.security_folder to enable them")
     }
 
-    /// Synchronizes the tokens of a separate controller that has handed over to an embedded one. That process still
-    /// authenticates clients, but sends no heartbeats.
+    /// Synchronizes the tokens of a separate controller that has handed over to an embedded one. The separate
+    /// controller still authenticates clients, but sends no heartbeats.
     func exchangeTokens(_ request: RequestContext) async throws -> Response {
         try request.requireMethod(.post)
         guard request.grant != .everything, request.grant.isProcess("controller") else {

@@ -58,8 +58,8 @@ public struct RecoveryPlan: Hashable, Sendable {
             replicas: newestMap.policy.replicas)
         let restored: Set<NodeID> = Set(reporters.filter(\.isRestored).map(\.node.id))
         let health: ClusterHealth = Self.health(of: reporters, policy: newestMap.unsizedPolicy)
-        // If an earlier recovery dropped one of these nodes, the recovered cluster may since have written to any
-        // partition.
+        // If an earlier recovery dropped one of the reporting nodes, the cluster that continued without that node may
+        // since have written to any partition.
         let isSuperseded: Bool = reporters.contains(where: \.wasDroppedByRecovery)
         var droppedNodes: Set<NodeID> = []
         for (index, newestMemberships) in newestByPartition.enumerated() {

@@ -15,8 +15,8 @@ package struct StoreOwnership {
         package let isEmpty: Bool
     }
 
-    /// The metadata name of a node's checkpoint, whose bytes 9 to 16 contain the owner's identity. Stores of earlier
-    /// releases record their owner only there.
+    /// The metadata name of a node's checkpoint, which contains the owner's identity in the 8 bytes at offset 9. Stores
+    /// of earlier releases record their owner only there.
     package static let checkpointName: String = "storage_checkpoint"
     package static let controllerStateName: String = "controller_state"
     private static let ownerName: String = "storage_owner"

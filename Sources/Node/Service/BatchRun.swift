@@ -77,7 +77,7 @@ package final class BatchRun: Sendable {
                 unfinishedCount: operations.count)
         )
         submitReady()
-        // A smaller window is never widened, because it bounds the memory for very large values.
+        // A window below the default size is never widened, because it bounds the memory for very large values.
         if chainHeads.count > window, window == Self.window, onResult == nil { widenWhenStalled() }
     }
 

@@ -39,8 +39,8 @@ extension ConformanceSuite {
         for number in 1...batches {
             try store.backend.apply(history.nextBatch())
             if store.backend.capabilities.durable, history.choice(below: 12) == 0 { try store.reopen() }
-            // Every round checks a few keys, and every tenth round checks everything, so that a difference is found
-            // near its cause.
+            // A few keys are checked after every batch, and everything after every tenth batch, so that a difference is
+            // found near its cause.
             for _ in 0..<5 {
                 let key = history.keys[history.choice(below: history.keys.count)]
                 try store.expectEqual(store.read(key), history.records[key], "batch \(number): \(key)")

@@ -1,6 +1,7 @@
 package import KVProtocols
 
-/// One operation of a session's request. A receipt identifies the session's last write of the key.
+/// One operation of a session's request. A *receipt* is a string from the server that identifies the session's last
+/// write of the key.
 package struct SessionStep: Hashable, Sendable {
     package enum Action: Hashable, Sendable {
         case put([UInt8])
@@ -16,8 +17,8 @@ package struct SessionStep: Hashable, Sendable {
         case gone
         /// Another writer replaced the key.
         case replaced
-        /// Nothing was written, but the key looks as if an earlier renewal with the same receipt was applied. `receipt`
-        /// identifies that write.
+        /// Nothing was written, because the request's receipt is outdated: the key looks as if an earlier renewal with
+        /// that receipt was applied. The associated `receipt` is the new one, which identifies that renewal's write.
         case outdated(receipt: String)
         case failed(StoreError)
     }

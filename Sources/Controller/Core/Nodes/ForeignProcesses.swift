@@ -3,8 +3,8 @@ import KVPlacement
 import KVProtocols
 import Logging
 
-/// Reports running processes that do not belong to this cluster: copies of members, nodes of other clusters, and
-/// diverged nodes, which a recovery has split off from this cluster.
+/// Reports running processes that do not belong to this cluster: processes that run on a copy of a member's data
+/// directory ("copies"), nodes of other clusters, and diverged nodes, which a recovery has split off from this cluster.
 ///
 /// They are tracked separately from `Rejections`, because a rejection under a member's name would mark the member
 /// itself as rejected.

@@ -50,7 +50,8 @@ final class LocalFrontEnd: NodeHost {
         isStopping.store(false, ordering: .relaxed)
     }
 
-    /// Makes the readiness check for rollouts fail, which takes the instance out of service. Calls still work.
+    /// Makes the readiness check for rollouts fail, which takes this application instance out of service. The node
+    /// still serves the application's calls.
     func beginStop() { isStopping.store(true, ordering: .relaxed) }
 
     /// Returns the listener of the node's current run.

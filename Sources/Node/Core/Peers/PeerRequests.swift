@@ -45,7 +45,8 @@ final class PeerRequests {
     }
 
     /// Saves a watch checkpoint on this node and on the next two connected nodes in ID order, because the watch may
-    /// resume on another node.
+    /// resume on another node. `cursor` is the checkpoint's content (the watch's encoded position), and `checkpoint` is
+    /// its ID.
     func saveCheckpoint(_ cursor: [UInt8], as checkpoint: UInt64) {
         checkpoints.save(cursor, as: checkpoint)
         let (me, others) = (operations.me, peers.connected.subtracting(peers.stoppingNodes).sorted())
@@ -92,8 +93,8 @@ final class PeerRequests {
         case .detour(let partition, let operation, let timeout):
             begin(operation, in: partition, timeout: timeout, from: .detour(node, id: id))
         case .replica(let partition, let key):
-            // The response must follow everything that this turn has already sent, because a stopping peer treats the
-            // response as proof that no more messages will arrive.
+            // The response must be sent after all messages that this turn of the event loop has already queued for the
+            // peer, because a stopping peer treats the response as proof that no more messages will arrive.
             readReplica(partition, key) { [peers] reply in
                 if let reply { peers.post(.reply(id: id, reply), to: node) }
             }

@@ -42,8 +42,8 @@ extension PartitionMachine {
     /// plan. No safety rule depends on this delay.
     package mutating func delayStepDown(_ isDelayed: Bool) { leadership?.isStepDownDelayed = isDelayed }
 
-    /// Whether this node became the leader at or after `time`, and no other leader has committed anything since `end`.
-    /// The result is `nil` while it depends on replicas that have not responded yet.
+    /// Whether this node became the leader at or after `time`, and no other leader has committed anything since the
+    /// earlier leadership `end` ended. The result is `nil` while it depends on replicas that have not responded yet.
     package func directlyFollows(_ end: EndedLeadership, since time: UInt64) -> Bool? {
         guard let leadership, leadership.electedAt >= time else { return false }
         return replica.logTransfer.directlyFollows(

@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// Rule 9: a tombstone is purged only when there are no previous members and every member has that exact tombstone.
+/// Purges tombstones. A tombstone is purged only when the membership has no previous members (no move is in progress)
+/// and every member has that exact tombstone (rule 9 of docs/maintainers/protocol.md).
 extension Leadership {
     /// The most candidates examined per tick.
     private static let maximumTombstonesPerTick = 4_096
@@ -45,8 +46,9 @@ extension Leadership {
     mutating func purgeDueTombstones(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let interval = replica.settings.electionTimeout
         let minimumBatchSize = turn.now >= tombstonesQueriedAt + interval ? 1 : Self.maximumTombstonesPerTick / 2
-        // The state must be durable first. Otherwise the `purge` messages of the previous batch are still waiting for
-        // the disk, and the next purge epoch would make the members reject them.
+        // The partition's state, which holds the purge epoch, must be durable first. Otherwise the `purge` messages of
+        // the previous batch are still waiting for the disk, and the next purge epoch would make the members reject
+        // them.
         guard tombstones.hasDueCandidates(minimumBatchSize, now: turn.now), mayPurgeTombstones(of: replica),
             turn.store.isStateDurable,
             turn.store.hasTimeForScans

@@ -37,8 +37,8 @@ struct FlushSchedule {
         return waited >= flushDelayMilliseconds && nowMilliseconds >= pausedUntilMilliseconds
     }
 
-    /// Whether to keep accumulating changes. Under load, a later flush is much cheaper, because its changes share more
-    /// pages.
+    /// Whether to keep accumulating changes. Under load, a later flush is much cheaper per change, because more of its
+    /// changes fall on the same pages of the backend.
     var shouldKeepAccumulating: Bool {
         let waited: UInt64 = nowMilliseconds - min(dirtySinceMilliseconds, nowMilliseconds)
         let changes: UInt64 = appendedAtTick - min(dirtySincePosition, appendedAtTick)

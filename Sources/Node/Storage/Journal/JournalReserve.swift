@@ -14,8 +14,8 @@ struct JournalReserve {
 
     /// The length of the reserve file. If the file does not exist, the length of the next one to be created.
     private(set) var length: Int
-    /// The length that the file should have. It exceeds `length` once the journal has had a write for which `length` is
-    /// too short.
+    /// The length that the file should have. It exceeds `length` once the journal has written a frame that is too large
+    /// for the current reserve; see `growIfNeeded`.
     private(set) var targetLength: Int
     private let maximumLength: Int
     private let files: JournalDirectory

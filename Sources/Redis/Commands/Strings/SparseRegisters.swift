@@ -32,7 +32,7 @@ struct SparseRegisters {
         guard index == HyperLogLog.registerCount else { throw HyperLogLog.corruptionError }
     }
 
-    /// The cost of decoding or encoding.
+    /// The cost of decoding or encoding this many bytes, in the units of `Work`.
     static func work(bytes: Int) -> Int { 8 * bytes }
 
     var encoded: Bytes {

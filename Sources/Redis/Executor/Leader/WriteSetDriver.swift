@@ -2,7 +2,8 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// Finishes or aborts a `LargeCommit`, or a write set that another leader has left unfinished. While a write set is in
+/// Finishes or aborts a `LargeCommit`, or a write set that another leader has left unfinished. A `WriteSet` is applied
+/// in steps, one transaction each; until then, a step is stored in records called parts. While a write set is in
 /// progress, a `WriteSetMarker` replaces the database's root record; the driver runs until the ordinary root is back.
 ///
 /// The executor calls `prepare` on the worker thread, submits the returned transaction, and passes the outcome to
@@ -63,8 +64,8 @@ final class WriteSetDriver {
     /// found the expected marker.
     func scheduleRootRead(now: UInt64) { (state, pausedUntil, lastProgressAt) = (.needsRootRead, 0, now) }
 
-    /// Returns the outcome of the `LargeCommit` once, or `nil` if it is not available. A success is held back until
-    /// HTTP clients see the writes too.
+    /// Returns the outcome of the `LargeCommit` once, or `nil` if it is not available. A success is held back while
+    /// `blocksCommands` is true, so that the writes are applied first and HTTP clients see them too.
     func takeOutcome() -> Outcome? {
         if case .transacted(true, _) = outcome, blocksCommands { nil } else { outcome.take() }
     }
@@ -168,8 +169,8 @@ final class WriteSetDriver {
         return Transaction(tests: tests, writes: [advancedMarker.rootWrite(in: layout)] + applied + parts)
     }
 
-    /// Chooses the step to apply. While stalled, it prefers a step whose values have all been deleted since: a full
-    /// disk accepts that step, and applying it frees the space of its parts.
+    /// Chooses the step to apply. While stalled, it prefers a step whose values have all been deleted since the write
+    /// set was committed: a full disk accepts that step, and applying it frees the space of its parts.
     private func nextStep(of marker: WriteSetMarker, wall: UInt64) -> Int? {
         guard pendingWrites != nil else { return marker.steps.first }
         let needsNoSpace: (WriteSet.Write) -> Bool = { write in
