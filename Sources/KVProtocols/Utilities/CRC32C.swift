@@ -33,8 +33,8 @@ public struct CRC32C: Sendable {
         state = CRC32C.updateInLanes(state, bytes)
     }
 
-    /// Copies `bytes` to `target`, which must be large enough, and adds the copied bytes to the checksum. Compared with
-    /// two separate steps, this saves up to the cost of reading the copy again.
+    /// Copies `bytes` to `target`, which must be large enough, and adds the copied bytes to the checksum. This can be
+    /// faster than two separate steps, by at most the time that it takes to read the copy again.
     public mutating func copy(_ bytes: UnsafeRawBufferPointer, to target: UnsafeMutableRawBufferPointer) {
         precondition(target.count >= bytes.count, "the buffer is too small for \(bytes.count) bytes")
         #if arch(x86_64)

@@ -4,7 +4,7 @@ internal import KVSecurity
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Manages a connection, from its position after the HTTP parser in the pipeline:
+/// Manages an HTTP connection. This handler follows the HTTP parser in the channel pipeline, and does the following:
 /// - Sends a problem document and closes the connection if the parser rejects a request, because such a request never
 ///   reaches a handler.
 /// - Sends `100 Continue` to clients that wait for it before sending a body.

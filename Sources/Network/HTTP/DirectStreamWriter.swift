@@ -13,7 +13,7 @@ package struct DirectStreamWriter: Sendable {
         connection = NIOLoopBound(handler, eventLoop: channel.eventLoop)
     }
 
-    /// The connection's event loop. Use this value only on that loop.
+    /// The connection's event loop. Use the writer only on that loop.
     package var loop: any EventLoop { connection.eventLoop }
 
     /// Whether `write` may be called. It is `false` while the client lags. The stream's task must then do the writing,

@@ -81,8 +81,8 @@ public enum PeerRequest: Hashable, Sendable {
 /// A watcher's position in the changes of a partition.
 public struct WatchedPartition: Hashable, Sendable {
     public var partition: PartitionID
-    /// The last version that the watcher has seen; `nil` if no change is known yet, which requests all changes from now
-    /// on.
+    /// The last version that the watcher has seen. It is `nil` if the watcher has no position yet, and then requests
+    /// all changes from now on.
     public var version: Version?
 
     public init(partition: PartitionID, version: Version?) {

@@ -26,7 +26,8 @@ struct ListenerStatistics {
         lastSample = (commands, now)
     }
 
-    /// Counts the requests in `calls`. The duration is divided equally among the requests, because they ran together.
+    /// Adds the requests to the totals in `calls`. The duration is divided equally among the requests, because they ran
+    /// together.
     mutating func note(_ requests: ArraySlice<Request>, microseconds: UInt64) {
         let share: UInt64 = microseconds / UInt64(max(requests.count, 1))
         for request in requests {

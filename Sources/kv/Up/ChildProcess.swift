@@ -83,7 +83,8 @@ final class ChildProcess: Sendable {
     /// How the process exited; `nil` until it has exited and all its output was delivered.
     var terminationIfExited: Termination? { state.locked { $0.termination } }
 
-    /// Requests a clean shutdown. Safe to call repeatedly, or after the process has exited.
+    /// Requests a clean shutdown by closing the child's standard input and sending SIGTERM. Safe to call repeatedly, or
+    /// after the process has exited.
     func stop() {
         state.locked { state in
             if state.inputDescriptor >= 0 { close(state.inputDescriptor) }

@@ -43,6 +43,9 @@ final class ControllerSession: Sendable {
     var rejoinReason: String? { state.locked { $0.rejoinReason } }
 
     /// Decides whether to trust a reply.
+    /// - Parameters:
+    ///   - cluster: the ID of the node's cluster; 0 if the node accepts any cluster.
+    ///   - epoch: the lowest map epoch that the node accepts.
     /// - Returns: whether the reply is trusted and, if the reason for distrusting the controller has changed, the new
     ///   reason.
     func evaluate(

@@ -85,8 +85,7 @@ struct PageMerge {
         return (cursors[index].partition, cursors[index].page.removeFirst())
     }
 
-    /// Reads the next entries of every cursor that has run out. Returns `false` if some entries are still being
-    /// prefetched.
+    /// Refills every cursor that has no buffered entries. Returns `false` if some entries are still being prefetched.
     private mutating func fillCursors() -> Bool {
         var isReady = true
         for index in cursors.indices where cursors[index].page.isEmpty && !cursors[index].isLastPage {

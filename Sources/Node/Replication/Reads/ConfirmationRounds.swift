@@ -1,5 +1,5 @@
-/// The numbered rounds in which members confirm that they still accept a leader's ballot (rule 4). The rounds are also
-/// the leader's heartbeats. Times are in milliseconds.
+/// The numbered rounds in which members confirm that they still accept a leader's ballot (rule 4 of
+/// docs/maintainers/protocol.md). The rounds are also the leader's heartbeats. Times are in milliseconds.
 struct ConfirmationRounds: Sendable {
     private var lastSentRound: UInt64 = 0
     private var heartbeatSentAt: UInt64

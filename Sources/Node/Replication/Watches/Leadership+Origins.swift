@@ -33,8 +33,8 @@ extension Leadership {
 
     /// Compares the other members' versions of the key with this node's version, and records in the recent changes
     /// whether this node missed a change.
-    /// - Parameter memberVersions: each member's index, with its version at the time of this node's election or its
-    ///   current version.
+    /// - Parameter memberVersions: each member's index, and that member's version of the key. The version is either the
+    ///   one that the member had when this node was elected, or the member's current one.
     func recordMissedChanges(_ key: Key, memberVersions: [(Int, Version)], of replica: inout ReplicaState) {
         guard let localIndex = replica.electorate.index(of: replica.localNode) else { return }
         let highest = memberVersions.filter { $0.0 != localIndex && $0.1.ballot < ballot }.map(\.1).max() ?? .zero

@@ -6,8 +6,8 @@ import KVProtocols
 /// A collection's *head* is the record under its Redis key. A large collection keeps the rest of its B-tree in further
 /// records, the *pages*.
 package enum StoredLinks {
-    /// Returns the tree ID of a collection that has pages, or `nil` for any other value. A prefix of the value is
-    /// enough, unless the stored key was truncated.
+    /// Returns the tree ID of a collection that has pages, or `nil` for any other value. `value` may be only the first
+    /// bytes of the head, unless the Redis key was too long for the stored key and is therefore kept in the value.
     package static func treeID(ofHead value: Bytes) -> UInt64? {
         guard Envelope.isPresent(in: value), let head = try? Entry(stored: RecordSet.Value(value)) else { return nil }
         return head.pageCount > 0 ? head.treeID : nil
@@ -35,7 +35,7 @@ package enum StoredLinks {
         guard let head = try? Entry(stored: RecordSet.Value(value)) else { return false }
         var reader: ByteReader = ByteReader(head.payload)
         guard (try? reader.count()) != nil, let metadata = try? reader.sized() else { return false }
-        // Before level 9, the metadata is only the last ID.
+        // Before level 9, a stream's metadata is only the ID of its last entry, which has 16 bytes.
         return metadata.count > 16
     }
 

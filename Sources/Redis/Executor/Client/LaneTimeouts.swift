@@ -1,7 +1,7 @@
 import KVOperations
 
-/// Decides how long a lane's submissions wait, based on the replies that the lane has received. Times are in
-/// milliseconds.
+/// Decides how long the submissions in a `Lane` (a listener's queue of reads or of writes for the executor) may wait,
+/// based on the replies that the lane has received. Times are in milliseconds.
 struct LaneTimeouts {
     private let timeout: UInt64
     private let isForWrites: Bool

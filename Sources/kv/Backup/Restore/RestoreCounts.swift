@@ -24,7 +24,7 @@ struct RestoreCounts {
     var rejected: Int = 0
     /// The number of keys whose TTL was shortened to the limit of an older cluster.
     var shortenedTTLs: Int = 0
-    /// The existing keys that were kept.
+    /// The existing keys that were left unchanged although their value or TTL differs from the snapshot.
     var differingKeys = KeySample()
     /// The keys that did not match the snapshot when they were read back.
     var changedKeys = KeySample()

@@ -6,7 +6,7 @@ extension Tree {
     /// The number of examined bytes after which a scan call returns early.
     private static let maximumScanBytes = 1 << 20
 
-    /// Runs one call of HSCAN, SSCAN or ZSCAN. The tree must have keys.
+    /// Runs one call of HSCAN, SSCAN or ZSCAN. The tree must be a keyed tree, not a list.
     /// - Returns: the items whose keys match the pattern, and the key at which the next call resumes, for
     ///   `ScanOptions.reply`.
     func scan(_ options: ScanOptions) throws -> (items: [TreeItem], next: Bytes?) {
@@ -66,7 +66,8 @@ extension Tree {
     }
 }
 
-/// Rejects a reply, before it is built, if repeating stored elements would make it exceed `CommandLimits.replyBytes`.
+/// Rejects a reply, before it is built, if it would exceed `CommandLimits.replyBytes`. This is for replies that may
+/// contain the same stored element many times.
 struct ReplyBudget {
     /// The bytes charged for each element: its framing, and a share of the memory that it occupies until the reply is
     /// encoded.

@@ -3,8 +3,9 @@ import KVProtocols
 /// Reads, writes and counts one collection's pages: the records under its tree ID.
 ///
 /// Each page is `Envelope.header(.page)`, a stamp, and then either a `TreeNode`, or the byte 0xFF and the bytes of a
-/// long key or value. The *stamp* is a random number that the link to the page repeats, so that a stale page is
-/// detected. Page numbers start at 1, and are not reused after a page is freed.
+/// long field. A *field* is any key or value in the tree, not only a field of a Redis hash. The *stamp* is a random
+/// number that is also stored in the link to the page, so that a stale page is detected. Page numbers start at 1, and
+/// are not reused after a page is freed.
 final class TreeStore {
     private static let header = Envelope.header(.page)
     /// The offset of a page's contents, after the header and the stamp.
@@ -35,8 +36,8 @@ final class TreeStore {
         budget = keyspace.budget
         id = entry?.treeID ?? 0
         pageCount = entry?.pageCount ?? 0
-        // A collection's main record holds up to two roots, and should not exceed the store's limit on the size of a
-        // value.
+        // A collection's head (the record under its Redis key) holds up to two root nodes, and should not exceed the
+        // store's limit on the size of a value.
         maximumNodeBytes = min(keyspace.records.limits.pageBytes, max(keyspace.records.limits.valueBytes / 2, 128))
     }
 
