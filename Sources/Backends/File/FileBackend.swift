@@ -8,8 +8,9 @@ import Synchronization
 /// renamed one at a time, and completed with one sync per directory. After a crash, each key therefore has either its
 /// old or its new record. Keys (not values) are kept sorted in memory, for scans.
 ///
-/// Later batches overwrite the files of replaced records (`SpareFiles`). Another program that keeps such a file open
-/// may therefore see a different record in it. A file with a second hard link is never overwritten.
+/// When a record is replaced, its old file is kept as a spare, which a later batch reuses for another record
+/// (`SpareFiles`). Another program that keeps such a file open may therefore see a different record in it. A file with
+/// a second hard link is never overwritten.
 ///
 /// A key can be stored only in the partition that its slot belongs to, because a file name has no space for a partition
 /// ID.
@@ -42,7 +43,8 @@ public final class FileBackend: StorageBackend {
     let renameSequence = Atomic<UInt64>(0)
     /// The writer's state. Its lock is held while a batch is applied, so batches never overlap.
     let writerState = Mutex(FileWriterState())
-    /// How many times a batch has started to overwrite former record files.
+    /// How many times a batch has started to reuse spare files. A reader compares the count before and after a read, to
+    /// detect that its file may have been overwritten.
     let reuseCount = Atomic<UInt64>(0)
     let spareCount = Atomic<Int>(0)
     /// The number of directory entries that opening the backend skipped because they are not records.

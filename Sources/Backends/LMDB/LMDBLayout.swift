@@ -14,7 +14,7 @@ import KVProtocols
 enum LMDBLayout {
     static let prefixLength = 2
     static let maximumKeyLength = prefixLength + Key.maximumLength
-    /// The lowest possible record key, at which the records of a partition begin.
+    /// The lowest possible key of a record, without the partition prefix. The records of a partition begin at this key.
     static let lowestKey: [UInt8] = [1]
     private static let checksumLength = 4
 

@@ -12,8 +12,8 @@ final class CallCombiner: Sendable {
         let isWrite: Bool
     }
 
-    /// Identifies a request in flight, which can make later calls queue. Pass it to `release` when the request
-    /// completes.
+    /// Identifies a request in flight. Later calls to the same destination may be queued behind that request, so pass
+    /// this value to `release` when the request completes.
     struct Slot: Sendable {
         fileprivate let destination: Destination
         fileprivate let id: UInt64

@@ -146,7 +146,8 @@ extension ClusterDraft {
                     listener(node.control.listen, node.control.advertise),
                 ]
                 .compactMap { $0 }
-                    // A Redis listener often advertises a proxy, so the HTTP address identifies its machine.
+                    // A Redis listener often advertises the address of a proxy, so use the node's HTTP address to
+                    // identify the listener's machine.
                     + node.redis.compactMap { redis in
                         redis.listen.map {
                             Listener(

@@ -35,7 +35,7 @@ public struct ControllerSettings: Hashable, Sendable {
     package var expectsCluster = false
     /// Whether other machines can reach the nodes, which distinguishes a production cluster from a local one.
     package var isNetworked = false
-    /// Whether the URLs in advice use `https`.
+    /// Whether the cluster uses TLS, so that the URLs in the controller's advice to the operator start with `https`.
     package var usesTLS = false
     /// The `host:port` of the separate controller if there is one, and otherwise of the first node's control port.
     package var firstControlAddress = ""

@@ -2,8 +2,8 @@ package import KVProtocols
 internal import KVSystem
 internal import Synchronization
 
-/// The addresses at which a node looks for the controller, as `host:port`. The addresses are only hints: a process that
-/// is not the active controller rejects the request.
+/// An address book: the addresses at which a node looks for the controller, as `host:port`. The addresses are only
+/// hints: a process that is not the active controller rejects the request.
 package final class ControllerDirectory: Sendable {
     /// How long requests wait for a new controller. It is long enough for an election after the controller's node has
     /// hung.
@@ -12,15 +12,16 @@ package final class ControllerDirectory: Sendable {
     /// Once any node has found the controller, its redirects pass the address on to the other nodes.
     private static let sampleSize = 8
     /// How long the controller must be missing before a search includes the configured nodes that are not in the map.
-    /// Such a node may have been removed, and must then not take over in an ordinary failover. But it must be tried
-    /// eventually, because such nodes may have replaced all nodes in the map.
+    /// Such a node may have been removed from the cluster, in which case it must not take over as the controller in an
+    /// ordinary failover. But it must be tried eventually, because such nodes may have replaced all nodes in the map.
     private static let unlistedNodeDelay = Duration.seconds(10)
     private static let maximumClaimants = 16
 
     private struct State {
         var system: (any SystemPartition)?
         var leaderAddress: String?
-        /// The address of a new leader or of the last process that handled a heartbeat, whichever is more recent.
+        /// The address of the system partition's new leader, or of the process that last replied to this node's
+        /// heartbeat, whichever this node learned later.
         var latestAddress: String?
         /// The address of the last node that joined by invitation and has sent a heartbeat here. Such a node is not in
         /// the configuration, so a wiped node has no other way to learn its address.
@@ -43,7 +44,7 @@ package final class ControllerDirectory: Sendable {
     private let heartbeatInterval: Duration
     private let state = Mutex(State())
 
-    /// Creates a directory from the configuration.
+    /// Creates the address book from the configuration.
     /// - Parameters:
     ///   - configuredAddresses: the control addresses in the configuration. The node with the first address creates a
     ///     new cluster.
@@ -60,7 +61,7 @@ package final class ControllerDirectory: Sendable {
     }
 
     /// Sets the source of `status`. This is separate from `init`, because the node is created after its controller
-    /// link, which needs this directory.
+    /// link, which needs this object.
     package func attach(_ system: any SystemPartition) { state.locked { $0.system = system } }
 
     package var status: SystemStatus { state.locked { $0.system }?.status ?? SystemStatus() }

@@ -30,7 +30,7 @@ public enum Input: Sendable {
     case beginIntegrityCheck(isUrgent: Bool)
     /// Runs one integrity scan, of at most 16 times `MachineSettings.rangeKeys` keys.
     case continueIntegrityCheck
-    /// Reads that an earlier step had to skip are ready; see `ReplicaStore.prefetch`.
+    /// The records that were not in memory during an earlier step have now been read; see `ReplicaStore.prefetch`.
     case prefetched
     /// The node's disk is full, or has free space again. A node that cannot store records leads only if no other can.
     case disk(isFull: Bool)
@@ -75,7 +75,8 @@ public struct Turn<Store: ReplicaStore> {
     /// Responds to a client.
     mutating func respond(_ operation: UInt64, _ outcome: Outcome) {
         if outcome.isLargeRead {
-            // The total size is limited, because one confirmation can release thousands of reads in one step.
+            // The total size is limited, because one confirmation from a read quorum can complete thousands of waiting
+            // reads in one step.
             guard output.readBytes < Output.maximumReadBytes else { return respond(operation, .rejected(.overloaded)) }
             output.readBytes += outcome.valueBytes
         }
@@ -147,16 +148,16 @@ public struct MachineSettings: Hashable, Sendable {
     public var maximumTail = 1_024
     /// The most keys that a new leader resolves or copies concurrently during its sync.
     public var syncWindow = 128
-    /// The most unacknowledged copies for one member under repair. The leader examines the next keys once half of the
-    /// copies are acknowledged.
+    /// The most records that may have been sent to one member under repair without being acknowledged. The leader
+    /// examines the next keys once half of these copies are acknowledged.
     public var repairWindow = 32
     /// The factor by which `repairWindow` grows while no client would wait behind the copies.
     public var idleRepairFactor = 32
     /// The number of recent changes kept per partition. If members differ in older changes, a walk is needed to find
     /// those keys.
     public var recentChanges = 512
-    /// The number of keys in each of the ranges that have a checksum. Attesting a key scans its range; each range takes
-    /// about 140 bytes of memory.
+    /// A replica divides its keys into ranges of this many keys, and keeps a checksum for each range. Attesting a key
+    /// (checking its record against the checksum) scans the key's range. Each range takes about 140 bytes of memory.
     public var rangeKeys = 64
     /// The most keys of one operation whose versions the leader sends to its followers for verification in one
     /// confirmation round.

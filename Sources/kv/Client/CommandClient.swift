@@ -72,8 +72,8 @@ final class CommandClient: Sendable {
     }
 
     /// Returns a client for bulk writes, which sends each request to the key's leader. The endpoints that are not
-    /// selected become its fallbacks. Guessed endpoints, and URLs with a path, are included only if they pass the
-    /// probe.
+    /// selected become its fallbacks. An endpoint whose address is only a guessed default, or whose URL has a path, is
+    /// included only if it passes the probe.
     func makeStoreClient() async throws(CommandFailure) -> StoreClient {
         let selected = try await select(excluding: [])
         guard endpoints.count > 1 else { return try selected.server.makeStoreClient(fallbacks: []) }

@@ -9,14 +9,15 @@ final class DiskRecorder: TraceObserver {
     }
 
     private(set) var trace = DiskTrace()
-    /// Whether syncs are left out of the trace. Set when the process is being killed before they take effect.
+    /// Whether syncs are left out of the trace. A test sets this when it kills the process during a sync, so that the
+    /// interrupted sync does not count as completed.
     var ignoresSyncs = false
     /// The name suffixes of memory-mapped files that the backend can recreate, so that their writes need not be traced.
     private let rebuildableSuffixes: [String]
     /// The files and directories by inode. An inode is reused after its file is removed, so each inode maps to its
     /// newest object.
     private var objectsByInode: [InodeID: DiskObjectID] = [:]
-    /// The current entries of each directory, by name.
+    /// The current entries of each directory, by name. Object 0 is the store's directory.
     private var directoryEntries: [DiskObjectID: [String: DiskObjectID]] = [0: [:]]
     /// For each thread, the number of events when its current call started. A sync covers only those events.
     private var eventCountAtCallStart: [pid_t: Int] = [:]

@@ -10,9 +10,9 @@ enum MapRelay {
         guard let map, map.system != nil, map.cluster == heartbeat.cluster, map.epoch > heartbeat.mapEpoch,
             map.epoch >= heartbeat.pendingFence ?? 0, let node = map.node(heartbeat.node), node.name == heartbeat.name
         else { return nil }
-        // A recovery assigns a new incarnation to a data directory that was restored from a copy, so the incarnations
-        // differ. The restored directory is then recognized by the recovery's fence epoch, which the original directory
-        // lacks.
+        // If the sender's data directory was restored from a copy, a recovery has assigned it a new incarnation
+        // (directory ID), so the incarnations in the map and in the heartbeat differ. The restored directory is then
+        // recognized by the recovery's fence epoch, which the original directory lacks.
         let isSameDirectory = node.incarnation == heartbeat.incarnation && node.boot <= heartbeat.boot
         guard isSameDirectory || heartbeat.pendingFence == map.epoch else { return nil }
         var reply = noOpReply(heartbeat)

@@ -1,8 +1,8 @@
 import KVStorage
 import Logging
 
-/// The resources that all parts of the core share, and the time at which the current turn (one iteration of the core)
-/// began.
+/// The resources that all parts of the node's core (its event loop) share, and the time at which the current turn (one
+/// iteration of that loop) began.
 final class CoreContext {
     let settings: NodeSettings
     let storage: NodeStorage

@@ -35,7 +35,8 @@ final class OperationRunner {
     private var deletingFromSearch: Set<Key> = []
     /// The rejection that all further operations receive during a shutdown.
     private var shutdownRejection: OperationRejection?
-    /// When this node last received a client operation, or a client's record from another leader.
+    /// When this node last received client traffic: an operation, or a record that another node's leader replicated for
+    /// a client's write.
     private(set) var lastClientTrafficAt: UInt64 = 0
     private(set) var counters = CoreCounters()
     private(set) var traffic = Traffic()
@@ -304,8 +305,8 @@ final class OperationRunner {
         if shutdownRejection == nil { outcomeMonitor.recordFailure(of: pending, outcome, from: leader) }
     }
 
-    /// Adds to the traffic statistics the requests of a listener, such as Redis, that does not submit them as
-    /// operations.
+    /// Adds a listener's request counts to the traffic statistics. This is for listeners, such as the Redis listener,
+    /// whose requests are not submitted as operations.
     func add(_ other: Traffic) {
         traffic.reads = zip(traffic.reads, other.reads).map(+)
         traffic.writes = zip(traffic.writes, other.writes).map(+)

@@ -9,12 +9,12 @@ protocol RoutingView {
     var map: ClusterMap? { get }
     func role(in partition: PartitionID) -> Router.Role
     func isConnected(_ node: NodeID) -> Bool
-    /// Whether the node accepts operations.
+    /// Whether the peer accepts operations. It stops accepting them at the end of its shutdown.
     func acceptsOperations(_ node: NodeID) -> Bool
 }
 
-/// Tracks the operations without an outcome and decides where each one runs. An operation that was rejected before it
-/// was proposed may be retried until its deadline; a write that may have been proposed is never retried.
+/// Tracks the pending operations and decides where each one runs. An operation that was rejected before it was proposed
+/// may be retried until its deadline; a write that may have been proposed is never retried.
 struct Router {
     enum Role: Equatable {
         case leader
@@ -48,7 +48,8 @@ struct Router {
         func _rawHashValue(seed: Int) -> Int { tableHash(of: number, seed: seed) }
     }
 
-    /// How long a leader without a quorum may wait for its followers before clients get an error.
+    /// How long an operation is retried while the leader rejects it for lack of a quorum. The client then gets the
+    /// error.
     private static let quorumTimeoutMilliseconds: UInt64 = 1_000
     private static let forwardingGraceMilliseconds: UInt64 = 250
     private static let retryMilliseconds: UInt64 = 10
@@ -135,7 +136,7 @@ struct Router {
         return .forward(request, to: target)
     }
 
-    /// Records whether an operation that runs here still waits for its records.
+    /// Records whether an operation that runs on this node still waits for its records to be read from the backend.
     mutating func setStage(_ id: UInt64, isPrefetching: Bool) {
         operations[ID(id)]?.stage = isPrefetching ? .prefetching : .inStateMachine
     }

@@ -41,7 +41,8 @@ struct ResendWindow: Hashable, Sendable {
     /// Records that the member responded to a request to store something.
     mutating func recordResponse() { hasResponded = true }
 
-    /// Whether two rounds of resends have had no response.
+    /// Whether the member did not respond to the previous round of resends, and has not responded to the latest round
+    /// yet.
     var isSilent: Bool { !hasResponded && window == ResendWindow.minimumWindow }
 
     /// Returns how much may be resent now.

@@ -13,7 +13,8 @@ struct StorageManifest: Sendable {
     static let name = "storage_manifest"
     private static let format: UInt8 = 1
 
-    /// The checksums of one partition. A checksum is 0 if the partition has no state or no transaction record.
+    /// The checksums of one partition: of its records (the digest), its replication state and its transaction record
+    /// (the register). A checksum is 0 if the partition has no state or no transaction record.
     struct Entry: Hashable, Sendable {
         var digestSum: UInt64 = 0
         var stateChecksum: UInt32 = 0

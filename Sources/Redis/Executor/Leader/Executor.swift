@@ -8,8 +8,8 @@ import KVRedisCommands
 final class Executor {
     /// The interval between calls of `tick`, in milliseconds.
     private static let tickInterval: UInt64 = 20
-    /// How many milliseconds without a write must pass before the requests of read-only tokens run without a time
-    /// limit.
+    /// Requests from clients with read-only tokens have a time limit, so that they cannot delay writes for long. The
+    /// limit is lifted after this many milliseconds without a write.
     private static let writeIdleTimeout: UInt64 = 60_000
     /// How many milliseconds a new leader waits for listeners to connect before it allows a leadership transfer. A
     /// listener's keyspace events can continue only from one leader to its direct successor, so the listener must not
@@ -39,8 +39,8 @@ final class Executor {
     private var activity: (kind: Activity, until: UInt64) = (.ordinary, 0)
     private var polls: OpenPolls = OpenPolls()
     private var needsWorker = false
-    /// The wait queues that an interrupted group commit has changed. Waking their clients could repeat the interruption
-    /// forever, so the next group commit checks their keys instead.
+    /// The keys whose queues of blocked clients were changed by a group commit that was then interrupted. Waking those
+    /// clients could repeat the interruption forever, so the next group commit checks the keys instead.
     private var uncheckedTargets: [WaitList.Target] = []
     private var pausedUntil: UInt64 = 0
     /// Until this time, requests of read-only tokens have a time limit, because they could delay a write.
@@ -111,8 +111,8 @@ final class Executor {
         // Read these now, because a job may pass the listeners to the worker thread.
         let hasSubscribers = environment.listeners.hasSubscriptions
         let isCaughtUp = environment.listeners.isCaughtUp(now: host.now)
-        // Start no jobs while stepping down: a rejected job would wake waiters, and so keep their listeners from
-        // catching up.
+        // Start no jobs while stepping down. A job would be rejected, which wakes blocked clients, and that would keep
+        // their listeners from catching up.
         if !host.isSteppingDown { startJobs() }
         delaysHandOver =
             host.now < gracePeriodEndsAt || hasSubscribers && (!isCaughtUp || !isQuiescent || notifier.hasBacklog)
@@ -133,8 +133,8 @@ final class Executor {
     private func flushEvents() -> Bool {
         guard isQuiescent else { return false }
         notifier.collectExpirations(from: host)
-        // A short leadership may have had no group commit that read the root, which is needed to turn expirations into
-        // events. If this read fails, the expirations stay undelivered.
+        // The database's root record is needed to turn expirations into events, but a short leadership may have had no
+        // group commit that read it. If this read fails, the expirations stay undelivered.
         if notifier.needsRoot, replica.isComplete, !host.areReadsSlow,
             let root = try? host.reader.read([layout.rootKey]).first ?? nil
         {
@@ -268,9 +268,9 @@ final class Executor {
             notifier.deliver()
             return wake(after: group)
         }
-        // Wake other waiters, because those that this attempt removed from their queues may not retry. After a
-        // full-disk rejection, skip the queues in which a waiter has blocked again: the disk would reject each of its
-        // attempts, so waking it would loop forever.
+        // This attempt removed some waiters (blocked clients) from their queues, and they may not retry, so wake other
+        // waiters. After a full-disk rejection, skip the queues in which a waiter has blocked again: the disk would
+        // reject each of that waiter's attempts, so waking it would loop forever.
         wake((outcome == .rejected(.full) ? group.vacatedTargets : group.changedTargets).map { ($0, 1) })
         for (var pending, requests) in zip(startedBatches, group.requestCounts) {
             switch outcome {
@@ -309,8 +309,9 @@ final class Executor {
 
     private func beginLargeCommit(_ group: GroupCommit, _ commit: LargeCommit) {
         guard group.keyspace.allowsBlindWrites else {
-            // Reject the commit until the replica is known to have every committed record. A large commit's comparisons
-            // run at different times, which is sufficient only if the commands read a complete replica.
+            // Reject the commit until the replica is known to have every committed record, which is what
+            // `allowsBlindWrites` indicates. A large commit's comparisons run at different times, which is sufficient
+            // only if the commands read a complete replica.
             runningGroup = nil
             return finish(group, .rejected(.electing), isWrite: false)
         }
@@ -346,8 +347,8 @@ final class Executor {
         var mayHaveWritten = outcome != nil
         if let outcome = writeSets.takeOutcome(), let group = runningGroup {
             (runningGroup, isInLargeCommit) = (nil, false)
-            // If a large request has only blocked again without writing, waking all waiters would repeat that request
-            // forever.
+            // The group commit may have written nothing, because its only effect was that a large request blocked
+            // again. Waking all waiters would then repeat that request forever.
             mayHaveWritten = mayHaveWritten && group.keyspace.records.writtenRecords > 0
             finish(group, outcome, isWrite: group.keyspace.records.writtenRecords > 0)
         }
