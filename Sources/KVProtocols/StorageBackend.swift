@@ -39,8 +39,8 @@ public protocol StorageBackend: AnyObject, Sendable {
 
     /// Applies the operations in order, and returns once they are durable. A later operation on a key replaces an
     /// earlier one; versions are not compared. Callers pass batches of 1 to about 20,000 operations, or up to about
-    /// 160,000 while the backend lags far behind the writes. Where possible, they sort the operations between two wipes
-    /// by partition and key.
+    /// 160,000 while the backend lags far behind the writes. Where possible, callers sort the operations by partition
+    /// and key, but they move no operation across a `wipe`.
     /// - Throws:
     ///   - `.full` if the disk is full. A prefix of the operations was applied (all or none with `atomicBatches`), and
     ///     the backend remains usable.

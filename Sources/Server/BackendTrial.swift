@@ -1,8 +1,9 @@
 import FoundationEssentials
 import KVProtocols
 
-/// Tests a backend without risk to existing data, so that problems with its options, its library or the file system
-/// appear while the previous backend's data is still in place.
+/// Tests a node's newly configured backend in a temporary directory, before the data of the backend that it replaces is
+/// moved aside. A problem with the new backend's options, its library or the file system therefore appears while the
+/// existing data is still untouched.
 enum BackendTrial {
     static let directoryName = "trial"
 

@@ -47,8 +47,8 @@ struct RedisAssembly {
         guard !configuration.redis.isEmpty else { return }
         let sharedMetrics = ListenerMetrics(maximumConnections: budget.maximumRedisConnections)
         metrics = { (sharedMetrics.counters, sharedMetrics.gauges) }
-        // Until a rolling upgrade is finished, keep the lower limit, because a restore may reach nodes that accept only
-        // `max_value_bytes`.
+        // Until a rolling upgrade is finished, also limit Redis values to `max_value_bytes`, because a restore may
+        // reach nodes of the old release, which reject larger values.
         let legacyValueBytes: Int = min(valueBytes, configuration.limits.maxValueBytes)
         let currentValueLimit: @Sendable () -> Int = {
             node.level >= ClusterLevel.largeRedisValues ? valueBytes : legacyValueBytes

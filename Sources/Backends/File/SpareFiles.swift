@@ -1,4 +1,5 @@
-/// Replaced files that are kept in the temporary directory, to be reused for other records.
+/// Files that held a record until a newer file replaced them. They are kept in the temporary directory, to be reused
+/// for other records.
 ///
 /// On ext4, overwriting a file takes less than half the CPU time and a third of the elapsed time of creating one file
 /// and freeing another (docs/maintainers/internals.md).

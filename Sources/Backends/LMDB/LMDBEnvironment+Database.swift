@@ -14,7 +14,8 @@ extension LMDBEnvironment {
             do throws(LMDBError) {
                 return try attemptToOpen(environment)
             } catch {
-                // The map of a large file is only as long as the file, which leaves no space for the migration.
+                // The memory map of a large database file is only as long as the file, which leaves no space for the
+                // migration. Grow the map, and try again.
                 guard error.isMapFull else { throw error }
                 var information = MDB_envinfo()
                 try LMDBError.check(mdb_env_info(environment, &information))

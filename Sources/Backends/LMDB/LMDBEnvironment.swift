@@ -5,8 +5,8 @@ import Synchronization
 
 import Glibc
 
-/// An open LMDB environment, with a small pool of read transactions, one write transaction at a time, and a map that
-/// grows as needed.
+/// An open LMDB environment, with a small pool of read transactions, one write transaction at a time, and a memory map
+/// that grows as needed.
 ///
 /// `@unchecked Sendable`: once `init` has returned, `handle` and `isUnmapped` change only while `writeLock` and the
 /// locks of all `readers` are held, and are read while `writeLock` or the lock of one reader is held. `writeLock`

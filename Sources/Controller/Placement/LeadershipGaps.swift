@@ -1,10 +1,10 @@
 /// Distinguishes partitions that have lost their leader from those in a planned leader change. A planned change also
-/// leaves a gap, because it takes an election, and nodes report the result one heartbeat later. This type reads no
-/// clock: the time is an input.
+/// leaves a gap (a time without a known leader), because it takes an election, and nodes report the result one
+/// heartbeat later. This type reads no clock: the time is an input.
 ///
-/// A partition's time without a leader accumulates, and decays at a quarter of that rate while there is a leader. A
-/// partition that has a leader only briefly therefore counts as faulty, but a partition that moves several times in a
-/// row does not.
+/// Each partition has a running total of its time without a leader. While the partition has a leader, the total shrinks
+/// by a quarter of the elapsed time. A partition that has a leader only briefly therefore counts as faulty, but a
+/// partition that moves several times in a row does not.
 public struct LeadershipGaps: Sendable {
     private static let decayDivisor = 4
     /// The maximum elapsed time that one call of `step` counts, in milliseconds. A longer time between two calls means

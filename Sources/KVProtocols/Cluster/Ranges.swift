@@ -3,9 +3,9 @@ package enum CounterRange {
     /// The exclusive upper limit for counters in messages. It ensures that adding to a received counter cannot
     /// overflow.
     package static let limit: UInt64 = 1 << 62
-    /// The highest value to which one message may raise a counter by any amount. Above this value, a counter advances
-    /// only in small steps, so one bad message cannot exhaust the range. No real cluster reaches this value: a restore
-    /// raises ballots to at most 2^61, and a recovery adds at most 10^12.
+    /// Up to this value, one message may raise a counter by any amount. Above it, a counter advances only in small
+    /// steps, so one bad message cannot exhaust the range. No real cluster reaches this value: a restore raises ballots
+    /// to at most 2^61, and a recovery adds at most 10^12.
     package static let plausibleLimit: UInt64 = 3 << 60
     /// The equivalent of `plausibleLimit` for node IDs. A recovery advances the IDs by about a million.
     package static let plausibleNodeLimit = NodeID(1 << 31)

@@ -26,8 +26,8 @@ extension Node {
             remaining = groups.leaderless
             merged.uncommitted = []
             var unavailablePartitions: [(NodeID, PartitionID)] = []
-            // Near the deadline, a missing reply does not invalidate the leader, which may simply have had too little
-            // time.
+            // Near the deadline, a leader that does not reply stays in the cache of leaders, because it may simply have
+            // had too little time.
             let isNearDeadline: Bool =
                 Clocks.monotonicMilliseconds() + Self.peerRequestTimeoutMilliseconds / 2 > deadline
             for (node, partitions, reply) in await requestPages(groups.led, request, deadline: deadline) {

@@ -17,7 +17,8 @@ public struct NodeSettings: Sendable {
     /// How the node was started, so that the advice for a node that is down can show the commands to run.
     package var launch: NodeLaunch?
     public var zone: String
-    /// Whether the other nodes of the zone run on the same machine.
+    /// The setting `isolate_zones`, which keeps two replicas of a partition out of one zone. If it is set, this node
+    /// assumes that the other nodes of its zone run on the same machine.
     package var isolatesZones: Bool = false
     /// The node's share of replicas relative to other nodes; `nil` selects the default weight.
     public var weight: Int?

@@ -63,8 +63,8 @@ extension PeerReader {
         }
     }
 
-    /// Reads a page of a listing. The records are not verified, because their checksums cannot match without the
-    /// values.
+    /// Reads a page of a listing. The records are not verified, because a listing may omit their values, which the
+    /// checksums cover.
     private mutating func list() throws(PeerCodecError) -> PeerReply {
         let reach = try optionalKey()
         let unavailable = try partitions()
@@ -72,7 +72,8 @@ extension PeerReader {
     }
 
     /// Reads the reply to a watch poll.
-    /// - Parameter hasTransactions: whether each change is followed by its transaction.
+    /// - Parameter hasTransactions: whether each change is followed by the optional version that identifies its
+    ///   transaction.
     private mutating func changes(hasTransactions: Bool) throws(PeerCodecError) -> PeerReply {
         let reached = try watchedPartitions()
         let lost = try partitions()

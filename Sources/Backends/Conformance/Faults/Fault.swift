@@ -84,10 +84,10 @@ final class FaultObserver: TraceObserver {
     private let target: Int?
     /// All calls that could be made to fail.
     private(set) var points: [FaultPoint] = []
-    /// Maps each sync's number to the index of its event in the trace.
+    /// Maps the `FaultPoint.number` of each sync call to the index of its event in the trace.
     private(set) var syncEventIndexes: [Int: Int] = [:]
     private(set) var injectedPoint: FaultPoint?
-    /// The number of the sync that each thread is currently in.
+    /// The `FaultPoint.number` of the sync call that each thread is currently in.
     private var syncsInProgress: [pid_t: Int] = [:]
     private var isDiskFull = false
 
@@ -146,9 +146,9 @@ final class FaultObserver: TraceObserver {
         return nil
     }
 
-    /// The path of the file that a call affects, after a space; empty if there is no such file.
-    /// `FaultPoint.similarityKey` drops the parts of the path that differ between records, so that frequent kinds of
-    /// calls do not crowd out rare kinds in the sample.
+    /// A space followed by the path of the file that a call affects; empty if there is no such file. The text becomes
+    /// part of `FaultPoint.callDescription`. From that, `FaultPoint.similarityKey` drops the parts of the path that
+    /// differ between records, so that frequent kinds of calls do not crowd out rare kinds in `FaultPoint.sample`.
     private func describeFile(_ call: SystemCall) -> String {
         let directoryEntry: (directory: DiskObjectID, name: String)?
         switch call.kind {

@@ -45,7 +45,8 @@ struct VersionedMap: Sendable {
         return true
     }
 
-    /// Removes the tombstones that `stream` delivered. The other tombstones stay, because a stream's position is past
-    /// the deletions that it delivered, but not necessarily past the deletions of an earlier stream.
+    /// Removes the tombstones that `stream` delivered, because that stream has moved past these deletions. Tombstones
+    /// from an earlier stream stay, because `stream` may not have reached their deletions yet, and could still deliver
+    /// an older put.
     mutating func removeTombstones(of stream: Int) { tombstones = tombstones.filter { $0.value.stream != stream } }
 }

@@ -70,7 +70,7 @@ struct ClusterChanges {
             guard var next = map else { return }
             next.level = ClusterLevel.newest
             next.formerPolicy = next.unsizedPolicy
-            // Record the current quorum sizes in the memberships before any of them can change.
+            // Record the current quorum sizes in the memberships now, before a policy change can alter the sizes.
             next.partitions = next.partitions.map { $0.sized(by: next.unsizedPolicy) }
             map = next
         }

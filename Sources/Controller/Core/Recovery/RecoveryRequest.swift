@@ -7,7 +7,7 @@ public struct RecoveryRequest: Hashable, Sendable {
     public var restored: [String]
     /// Whether this is a dry run, which only reports the plan.
     public var isRehearsal: Bool
-    /// The names of nodes to trust although no known member's map lists them. They can become members.
+    /// The names of nodes to trust although no known member lists them in its cluster map. They can become members.
     public var included: [String] = []
     /// The names of nodes whose responses and data are to be ignored.
     public var excluded: [String] = []

@@ -1,9 +1,9 @@
 import KVProtocols
 import KVReplication
 
-/// Buffers the expirations of keys that start with a hash tag, until a `PartitionApplication` takes them. The buffer is
-/// needed because the application may start shortly after this node becomes the leader. Times are monotonic
-/// milliseconds.
+/// Buffers the expirations of keys that start with a hash tag, until a `PartitionApplication`, such as a Redis
+/// database, takes them. The buffer is needed because the application may start shortly after this node becomes the
+/// leader. Times are monotonic milliseconds.
 final class ExpirationLog {
     static let retention: UInt64 = 5_000
 

@@ -2,9 +2,9 @@ public import KVProtocols
 
 /// One member's versions of some keys, and its digest at the same moment.
 ///
-/// The digest is a sum over all records, so subtracting these keys leaves the sum over all other keys. Members whose
-/// remaining sums are equal in a bucket have the same records there, except for the listed keys (with an error
-/// probability of about 2^-64).
+/// A digest divides the partition's keys into buckets, and has a sum over the records of each bucket. Subtracting the
+/// listed keys leaves the sum over all other keys. If two members have the same remaining sum for a bucket, they have
+/// the same records in that bucket, except for the listed keys (with an error probability of about 2^-64).
 public struct RecentVersions: Hashable, Sendable {
     public struct Entry: Hashable, Sendable {
         public var key: Key
@@ -22,7 +22,8 @@ public struct RecentVersions: Hashable, Sendable {
 
     /// The size limit of a list in a message, in bytes. A single key may exceed it.
     static let maximumBytes = 128 << 10
-    /// The most keys in one request: enough for the recent changes of two members, each at the largest capacity.
+    /// The maximum number of keys in one request. It is enough for the recent changes of two members, even if both have
+    /// the largest `RecentChanges.capacity`.
     static let maximumKeys = 4_096
 
     public var digest: PartitionDigest
@@ -35,10 +36,10 @@ public struct RecentVersions: Hashable, Sendable {
 }
 
 extension ReplicaState {
-    /// This node's versions of `keys` and of the most recently changed keys in these buckets. They are the current
-    /// versions if `ballot` is `nil`, and otherwise the versions at the `RecentChanges.Mark` of that ballot. Returns
-    /// `nil` if those versions are no longer known. Cost: O(recent changes), plus a lookup for each key that is not
-    /// among the recent changes.
+    /// This node's versions of `keys` and of the most recently changed keys in `buckets`, a bit mask of digest buckets.
+    /// They are the current versions if `ballot` is `nil`, and otherwise the versions at the point in time that was
+    /// marked for that ballot (`RecentChanges.Mark`). Returns `nil` if those versions are no longer known. Cost:
+    /// O(recent changes), plus a lookup for each key that is not among the recent changes.
     func recentVersions(
         buckets: UInt64, keys: [Key], asOf ballot: Ballot?, store: some ReplicaStore
     ) -> RecentVersions? {
@@ -61,7 +62,8 @@ extension ReplicaState {
 }
 
 extension Found<Version> {
-    /// The version as walks and lists of recent versions report it: `nil` for absent, `.zero` for unreadable.
+    /// The version in the form in which members report it to each other: `nil` if the record is absent, `.zero` if it
+    /// is corrupt or unreadable.
     var reportedVersion: Version? {
         switch self {
         case .absent: nil

@@ -1,12 +1,12 @@
 public import KVProtocols
 import Synchronization
 
-/// A node's data directory. It is opened by one process at a time, readable only by its owner, and marked with the type
-/// of its backend.
+/// A node's data directory. It is opened by one process at a time, readable only by its owner, and has a marker file
+/// that names the type of its backend.
 ///
 /// The backend's files are directly inside it. The node's own files are in `.kv`: `lock` (held with `flock`, contains
-/// the process ID), `backend` (the marker), `journal` and `ballast`. Directories named `.kv-old-...` hold data that was
-/// moved aside.
+/// the process ID), `backend` (the marker), `journal` and `ballast` (space reserved for a full disk). Directories named
+/// `.kv-old-...` hold data that was moved aside.
 public final class DataDirectory: Sendable {
     static let markerName = "backend"
 
@@ -179,8 +179,8 @@ public final class DataDirectory: Sendable {
             path: path)
     }
 
-    /// Rejects a journal without a marker. The marker is durable before the journal is created, so segments without a
-    /// marker are the remains of a corrupt data directory.
+    /// Rejects a journal without a marker. The marker is durable before the journal's first segment is created, so
+    /// segments without a marker are the remains of a corrupt data directory.
     private static func requireNoJournal(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         guard try disk.entryNames(in: path).contains(where: { SegmentHeader.number(of: $0) != nil }) else { return }
         throw StorageError(

@@ -7,12 +7,15 @@ import KVRedisCommands
 /// Classifies a record whose key has a form that Redis databases use. See docs/maintainers/redis-internals.md.
 struct RedisRecord {
     enum Role {
-        /// The record that maps each numbered database to its key prefix. A marker replaces it during a restore.
+        /// The record that maps each Redis database number (as in `SELECT`) to its key prefix. During a restore, a
+        /// marker that pauses the database replaces it.
         case root
-        /// A listener's last batch of writes and its replies, which keeps a resent batch from running twice.
+        /// The last batch of writes from one Redis listener, with its replies. It keeps a resent batch from running
+        /// twice.
         case deduplication
-        /// A page, a reclaim task, a part of a write set, or the head record of a collection that has pages. Such a
-        /// record is consistent only with other records from the same point in time.
+        /// A page of a large collection, the head record of such a collection, a task to reclaim space, or a part of a
+        /// write set (the writes of one large command). Such a record is consistent only with other records from the
+        /// same point in time.
         case structure
         /// A script, or a key that is stored as a single record.
         case value

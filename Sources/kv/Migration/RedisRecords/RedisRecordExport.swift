@@ -1,12 +1,12 @@
 import KVProtocols
 import KVSnapshot
 
-/// Passes the entries of a key listing on to `kv export`, but replaces those of a Redis database with a point-in-time
-/// scan.
+/// Passes the entries of a key listing on to `kv export`, but takes the entries of a Redis database from a
+/// point-in-time scan instead.
 ///
-/// A large collection consists of a head record, stored under the collection's key, and pages, stored as internal
-/// records. A listing reads the pages long before the head record, so they would not match if a client wrote in
-/// between.
+/// A large Redis collection consists of a head record, stored under the collection's key, and pages, stored as internal
+/// records. A listing reads the pages long before the head record, so the pages would not match the head record if a
+/// client wrote in between.
 struct RedisRecordExport {
     private let reader: KeyReader
     private let prefix: String
@@ -22,7 +22,8 @@ struct RedisRecordExport {
     }
 
     /// Handles one entry of the listing, and calls `add` for each entry to export.
-    /// - Parameter entry: the next entry of the listing, in which a database's internal records precede its values.
+    /// - Parameter entry: the next entry of the listing, in which a database's internal records precede the records of
+    ///   its Redis keys.
     mutating func export(_ entry: ImportEntry, to add: (ImportEntry) throws -> Void) async throws {
         guard let name = RedisRecordName(entry.key.bytes) else { return try add(entry) }
         guard name.database != scannedDatabase else { return }
@@ -58,8 +59,8 @@ struct RedisRecordExport {
             try Self.requireNoWriteSet(in: pages, of: name.database)
             return pages
         }
-        // Export the internal records in a first pass and the values in a second. An import must see the internal
-        // records first, and the scan's own order is unreliable, because concurrent writes change it.
+        // Export the internal records in a first pass and the records of the Redis keys in a second. An import must see
+        // the internal records first, and the scan's own order is unreliable, because concurrent writes change it.
         let internalPrefix: [UInt8] = Array((name.database + "!").utf8)
         for isInternal in [true, false] {
             try pages.replay { page in
