@@ -56,8 +56,9 @@ struct EnrollmentReporter: HeartbeatContributor {
             return
         }
         access?.receive(reply.tokens)
-        // End the token suspensions only when the active controller accepts the node outside a recovery. During a
-        // recovery, the controller may not have the other nodes' revocations yet.
+        // A revocation from an unverified node only suspends a token. End these suspensions only when the active
+        // controller accepts this node outside a recovery. During a recovery, the controller may not have the other
+        // nodes' revocations yet.
         if reply.verdict == .welcome, reply.isRelay != true, reply.fence == nil { access?.endSuspensions() }
         if reply.audited == true, let batch = heartbeat.audit { audit.removeDelivered(batch) }
         do {

@@ -5,7 +5,7 @@ internal import KVOperations
 internal import KVProtocols
 internal import NIOCore
 
-/// Builds the response documents for requests for a key.
+/// Builds the HTTP responses to a request for a single key.
 extension KeyRequest {
     /// Converts the outcome of an operation to the client's response.
     /// - Throws: the `Problem` for a failure. It names the leader, if a leader decided the outcome.

@@ -33,7 +33,8 @@ public enum StorageEvent: Sendable {
     case expired(PartitionID, [Key])
     /// The scrub has completed a pass over the whole backend.
     case scrubbed(ScrubPass)
-    /// This scan returned the key, but a lookup did not. The backend's index is corrupt, or the key was just purged.
+    /// A scan with this request returned the key, but a lookup did not find it. The backend's index is corrupt, or the
+    /// key was just purged.
     case unreachable(Key, ScanRequest)
     /// The reader threads have completed some background reads of the backend.
     case prefetched

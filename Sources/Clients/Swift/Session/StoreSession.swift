@@ -3,9 +3,9 @@ internal import KVProtocols
 extension StoreClient {
     /// Runs `body` with a session, which keeps its keys alive until `body` returns or throws, and then deletes them.
     ///
-    /// A lost key does not cancel `body`: use `StoreSession.waitForLoss()`. Deletion is retried for the client's
-    /// timeout or the TTL, whichever is less. Any remaining keys then expire, and the result of `body` is still
-    /// returned.
+    /// If the session loses a key (see `LostKey`), `body` is not cancelled. Use `StoreSession.waitForLoss()` to detect
+    /// that. The final deletion of the keys is retried for the client's timeout or the TTL, whichever is less. Any
+    /// remaining keys then expire, and the result of `body` is still returned.
     ///
     /// Cost: one request every third of the TTL, with a write for each key. Renewals change the keys' versions.
     /// - Parameters:

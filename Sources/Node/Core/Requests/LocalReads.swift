@@ -18,7 +18,7 @@ final class LocalReads {
         case localPage(ListRequest, @Sendable (ListReply) -> Void)
         case leaderPage([PartitionID], ListRequest, deadline: UInt64, @Sendable (PeerReply?) -> Void)
 
-        /// Whether the job scans several partitions for an HTTP client.
+        /// Whether the job is a page request: it scans several partitions for one page of an HTTP client's listing.
         var isPage: Bool {
             switch self {
             case .localPage, .leaderPage: true

@@ -18,8 +18,9 @@ public struct WatchCursor: Hashable, Sendable {
     private enum Format: UInt8 {
         /// The cluster, a count, and the version of each partition.
         case full = 1
-        /// Like `full`, but for some partitions only. It is followed by the checkpoint or 0, the total number of
-        /// partitions, and, for each version, the number of partitions skipped before it.
+        /// Like `full`, but with the versions of some partitions only. A trailer follows them: the checkpoint's ID (0
+        /// if there is none), the total number of partitions, and, for each version, the number of partitions skipped
+        /// before it.
         case sparse = 2
     }
 

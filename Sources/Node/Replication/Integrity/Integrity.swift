@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Checks a replica's backend against its digest (rule 13).
+/// Checks a replica's backend against its digest (rule 13 in docs/maintainers/protocol.md).
 ///
 /// To attest a result of the backend is to scan the key range that contains it, and to compare that range with its
 /// checksum in `RangeSums`. A replica attests its backend's results before a leader acts on them, and is quarantined if
@@ -21,7 +21,7 @@ struct Integrity: Sendable {
     private var cachedPage: (after: Key?, page: WalkPage)?
     private var isChecking: Bool
     private var checkedUpTo: Key?
-    /// Whether a request or a move waits for the remaining scans.
+    /// Whether a request or a partition move is waiting for the remaining scans.
     private var isAwaited = false
     /// The search for keys that can still be served despite the corruption. It exists only on a quarantined replica
     /// without peers.
@@ -38,8 +38,8 @@ struct Integrity: Sendable {
     }
 
     var isQuarantined: Bool { quarantineVersion != nil }
-    /// Whether a request or a move waits for the integrity check in progress. Routine checks do not count, because they
-    /// can follow each other without a pause.
+    /// Whether a request or a partition move is waiting for the integrity check in progress. It is `false` for routine
+    /// checks, because they can follow each other without a pause.
     var isCheckAwaited: Bool { isChecking && isAwaited }
     /// The number of ranges. It grows with each page of a long range that is being split.
     var rangeCount: Int { ranges.count }
@@ -105,6 +105,7 @@ struct Integrity: Sendable {
     func start(ofRangeWith key: Key) -> Key? { ranges.start(ofRangeWith: key) }
 
     /// Verifies the ranges that follow `after`, and returns their keys and versions. The page can start before `after`.
+    /// - Parameter keys: the approximate number of keys to verify. At least one range is verified, even for 0.
     mutating func verify(after: Key?, keys: Int, store: some ReplicaStore) -> Attestation<WalkPage> {
         switch ranges.verify(after: after, keys: keys, store: store) {
         case .intact(let page):
@@ -172,7 +173,7 @@ struct Integrity: Sendable {
 public enum IntegrityWork: Sendable {
     case none
     case background
-    /// Requests or a move wait for the scans.
+    /// Requests or a partition move are waiting for the scans.
     case urgent
 }
 

@@ -5,9 +5,10 @@ import KVProtocols
 extension Leadership {
     /// Handles the transaction record that came with a member's promise.
     ///
-    /// A member that cannot read its transaction record does not count towards the required reports, unless no other
-    /// member remains that could know more. The partition then continues without the transactions that only the
-    /// unreadable records listed, as it does after the loss of too many disks.
+    /// The leader waits for the transaction records of enough members to intersect every write quorum. A member that
+    /// cannot read its transaction record does not count towards that number. If all members have responded and too few
+    /// records are readable, the partition continues without the transactions that only the unreadable records listed,
+    /// as it does after the loss of too many disks.
     mutating func handleTransactionRecord(
         _ register: Found<Register>, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>

@@ -1,15 +1,15 @@
 import KVProtocols
 
 /// The keys and partitions that changed in the source of a `LiveCopy` while its target was closed. Their records are
-/// read from the source afterwards, so that no value is held in memory.
+/// read from the source when the target is open again, so that no value is held in memory.
 struct MissedChanges {
     private struct Change: Hashable {
         let partition: PartitionID
         let key: Key
     }
 
-    /// The limit for `estimatedBytes`, the estimated memory use. At the limit, the source's batches must wait for the
-    /// copy.
+    /// The limit for `estimatedBytes`, the estimated memory use. At the limit, further writes to the source must wait
+    /// for the `LiveCopy`.
     private static let limitBytes = 64 << 20
 
     private var wipes: Set<PartitionID> = []

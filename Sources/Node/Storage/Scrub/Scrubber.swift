@@ -2,10 +2,10 @@ import KVProtocols
 
 /// Repeatedly reads every record of the backend, one page at a time and at a limited rate.
 ///
-/// Otherwise a flipped bit in a record that no client reads would remain until the other replicas are lost too, and a
-/// record missing from the disk would seem never to have existed. The scrubber changes nothing: it reports corruption,
-/// and the node's core arranges the repair. The caller supplies the clock. The backend is only read, which any thread
-/// may do while the flusher applies batches.
+/// Without this scrub, a flipped bit in a record that no client reads would go unnoticed until the other replicas are
+/// lost too, and a record missing from the disk would seem never to have existed. The scrubber changes nothing: it
+/// reports corruption, and the node's core arranges the repair. The caller supplies the clock. The backend is only
+/// read, which any thread may do while the flusher applies batches.
 struct Scrubber {
     struct Limits: Sendable {
         /// The rate limit. Must be greater than 0.

@@ -14,7 +14,8 @@ final class GroupCommit {
     let batches: [PendingBatch]
     let keyspace: Keyspace
     let source: CancellableSource
-    /// Whether requests of read-only tokens have a time limit, so that they cannot delay writes for long.
+    /// Whether requests from clients with read-only tokens have a time limit, so that they cannot delay writes for
+    /// long.
     var limitsReadOnlyTokens = false
     /// The commit to run instead of a single transaction, if one transaction is not enough.
     var largeCommit: LargeCommit?
@@ -26,8 +27,8 @@ final class GroupCommit {
     private(set) var elapsedMilliseconds: UInt64 = 0
     /// For each key, the number of blocked clients that it can now serve.
     private(set) var wakeCounts: [(target: WaitList.Target, count: Int)] = []
-    /// Whether all waiters must retry because the root changed, as after SWAPDB. There may be too many keys to check
-    /// individually.
+    /// Whether all blocked clients must retry because the database's root record changed, as after SWAPDB. There may be
+    /// too many keys to check individually.
     private(set) var wakesAll: Bool = false
     private var runner: RequestRunner
     private var startedAt: UInt64 = 0
@@ -176,8 +177,8 @@ final class GroupCommit {
 }
 
 extension Transaction {
-    /// Builds a group commit's transaction. It always compares the root, because even a group commit that read nothing
-    /// must confirm that this node is still the leader.
+    /// Builds a group commit's transaction. It always compares the root record's version, because even a group commit
+    /// that read nothing must confirm that this node is still the leader.
     init(_ keyspace: Keyspace, over pending: PendingView?) throws {
         let records: RecordSet = keyspace.records
         records.beginNextRequest()

@@ -66,7 +66,8 @@ final class Maintenance {
         finish()
     }
 
-    /// Runs `step` on the worker thread, and commits its writes if it has any.
+    /// Runs `step` on the worker thread, and commits its writes if it has any. Fails without running `step` if
+    /// `loadRoot` finds a `WriteSetMarker` in the root record.
     private func commit(
         in view: LeaderReplica.View, step: @escaping () throws -> Void,
         completion: @escaping (_ hasSucceeded: Bool, Outcome?) -> Void

@@ -113,8 +113,8 @@ final class Restore {
         // Planning also discovers the target's Redis databases.
         let extraKeys: [RestoreTarget.KeyToDelete] = mode == .replace ? try await comparison.plan().extra : []
         try await redis?.checkRestorable()
-        // If possible, raise the key versions before deleting keys, so that nothing has changed if raising the versions
-        // fails.
+        // If possible, raise the versions that the cluster assigns to new writes before deleting keys, so that nothing
+        // has changed if raising the versions fails.
         var hasDeleted = false
         func delete() async throws {
             if !hasDeleted { try await deleteAndPause(extraKeys) }
@@ -149,8 +149,8 @@ final class Restore {
                 return try source.makeRewindable(from: frame)
             }
             survey.add(frame)
-            // The header of a snapshot from an older release has no ballot counter, so raise the versions as the
-            // records arrive.
+            // The header of a snapshot from an older release has no ballot counter, so raise the cluster's versions
+            // above those of the records as they arrive.
             try await floor.raise(above: survey.highestBallotCounter)
             try await writer.write(frame, redis: nil)
         }
