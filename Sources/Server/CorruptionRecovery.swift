@@ -49,8 +49,8 @@ struct CorruptionRecovery {
     }
 
     /// Resumes the recovery from corruption that an earlier process found. Call before opening the backend, because
-    /// opening may no longer work. Waits only briefly for the other replicas to be complete, because they may need this
-    /// node to start.
+    /// opening may no longer work. Waits only briefly for the other replicas to be complete, because they may be unable
+    /// to become complete until this node has started.
     /// - Throws: `RebuildRequired`, `StorageError`, `CancellationError`.
     func resume() async throws {
         guard let reason = try recordedCorruptionReason() else { return }

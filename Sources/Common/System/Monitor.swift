@@ -1,7 +1,7 @@
 import Glibc
 
-/// State that is shared between threads, guarded by a mutex and a condition variable. Every change wakes the waiting
-/// threads.
+/// State that is shared between threads, guarded by a mutex and a condition variable. Every change made with `update`
+/// wakes the waiting threads.
 ///
 /// Safe as `@unchecked Sendable`, because `state` is accessed only while `mutex` is held.
 package final class Monitor<State>: @unchecked Sendable {

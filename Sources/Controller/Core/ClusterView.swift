@@ -182,15 +182,15 @@ struct ClusterView {
             .sorted { ($0.from, $0.to) < ($1.from, $1.to) }
     }
 
-    /// The live nodes whose link to this node keeps breaking. Both ends must report the link as unstable, which a
-    /// restarted node does not do.
+    /// The live nodes whose link to this node keeps breaking. Both ends must report the link as unstable. This rules
+    /// out links that broke because a node restarted, since the restarted node does not report them.
     func unstablePeers(of node: NodeID) -> [NodeID] {
         guard let peers = heartbeats[node]?.unstable, detector.isLive(node) else { return [] }
         return peers.filter { detector.isLive($0) && heartbeats[$0]?.unstable?.contains(node) == true }
     }
 
     /// The live nodes that resolve this node's name but cannot reach its peer address. The node cannot detect this
-    /// itself.
+    /// itself. A heartbeat's `unnamed` lists the nodes whose host names its sender cannot resolve.
     func peersUnableToReach(_ node: NodeID) -> [NodeID]? {
         let missing = downLinks().filter { $0.to == node && heartbeats[$0.from]?.unnamed?.contains(node) != true }
         return missing.isEmpty ? nil : missing.map(\.from)

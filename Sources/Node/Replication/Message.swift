@@ -17,7 +17,8 @@ public struct Header: Hashable, Sendable {
     }
 }
 
-/// The messages between the machines of one partition. Any message may be lost, repeated, delayed or reordered.
+/// The messages between the state machines of one partition's replicas. Any message may be lost, repeated, delayed or
+/// reordered.
 public enum Message: Hashable, Sendable {
     // Messages from a candidate, and their responses.
     /// Requests a pre-vote, which changes no state. A candidate sends this before raising its ballot, so that a poorly

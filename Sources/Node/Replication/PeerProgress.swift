@@ -17,7 +17,7 @@ struct PeerProgress: Sendable {
     var repairAllowedAt: UInt64 = 0
     /// Limits how many unacknowledged requests are resent, and how often.
     var resendWindow = ResendWindow()
-    /// The member's progress in voting, by proposal sequence number.
+    /// The member's progress in acknowledging proposals, by their sequence numbers.
     var votes = ResponseProgress()
     var isInSync: Bool { hasPromised && lackingBuckets == 0 }
 

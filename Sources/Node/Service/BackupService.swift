@@ -56,7 +56,8 @@ package final class BackupService: Sendable {
     }
 
     private func read(_ partition: PartitionID, _ request: BackupRequest, as grant: Grant) async -> BackupReply {
-        // A start cursor sets the priority of a scan, so only this service may create one, never the client.
+        // A start cursor begins a new scan and sets its priority, so only this service may create one, never the
+        // client. A leader of an older release responds to it with `.lost`, and then gets the request without a cursor.
         guard request.cursor?.isStart != true else { return BackupReply(.lost) }
         if request.cursor == nil {
             var start = request

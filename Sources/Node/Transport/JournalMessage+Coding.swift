@@ -1,8 +1,9 @@
 internal import KVPeers
 internal import KVProtocols
 
-/// Encodes a `JournalMessage`. The tag is followed by nothing (`query`), a mark (`reached`), or a flag and an optional
-/// mark (`remembered`). A mark is the node as u32, then incarnation, boot, nonce and position as u64.
+/// Encodes a `JournalMessage`, by which nodes detect a rolled-back data directory. The tag is followed by nothing
+/// (`query`), a `JournalMark` (`reached`), or a flag and an optional mark (`remembered`). A mark is a durable position
+/// in a node's journal. It is encoded as the node as u32, then incarnation, boot, nonce and position as u64.
 extension PeerSink {
     mutating func put(journal message: JournalMessage) {
         switch message {

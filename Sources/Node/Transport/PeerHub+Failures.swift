@@ -17,7 +17,8 @@ extension PeerHub {
                 link.downSince = nil
                 linkState.setFailure(nil, of: node)
             }
-            // A link that fails repeatedly is reported once.
+            // Log the reconnection only once the link has stayed up, so that a link that fails repeatedly is reported
+            // once.
             if link.isFailureLogged, now - since >= TimeAmount(settings.linkTimeout) {
                 link.isFailureLogged = false
                 logger.notice("peer reconnected", metadata: metadata(link))

@@ -13,8 +13,8 @@ final class OutcomeMonitor {
     /// The shortest timeout whose expiry counts as a failure: 2 s, less an allowance for forwarding. Shorter timeouts
     /// can expire in a healthy cluster.
     private static let minimumTimeout: UInt64 = 1_900
-    /// Like `minimumTimeout`, for a Redis listener, whose default timeout is 1.5 s. A command may have to wait for two
-    /// commits.
+    /// Like `minimumTimeout`, for a Redis listener, whose default timeout is 1.5 s. `checkCommits` uses half of this
+    /// value, because a command may have to wait for two commits.
     private static let minimumCommandTimeout: UInt64 = 1_400
     /// While commits are faster than this, a queue for one key is attributed to contention between its clients.
     private static let fastCommitMilliseconds: UInt64 = 1_000
@@ -26,7 +26,8 @@ final class OutcomeMonitor {
     private let peers: Peers
     private let replicas: Replicas
     private var log = FailureLog()
-    /// The number of pending writes of each key, while operations are timing out.
+    /// The number of pending writes of each key. It is filled only while the node is failing overdue operations; see
+    /// `countPendingWrites`.
     private var pendingWriteCounts: [Key: Int] = [:]
 
     init(context: CoreContext, cluster: ClusterState, peers: Peers, replicas: Replicas) {

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// A client's operation that waits until the leader has learned its key's chosen record, writes of its key are chosen,
-/// or a read quorum has confirmed the leadership.
+/// A client's operation that waits at the leader for one of three events: the leader learns the chosen record of the
+/// operation's key, writes of that key become chosen, or a read quorum confirms the leadership.
 struct WaitingOperation: Sendable {
     let id: UInt64
     let operation: Operation

@@ -1,13 +1,14 @@
 import KVProtocols
 
-/// The two locations of a backend's files while a running node rewrites them: the data directory itself, and
-/// `.kv/staging`. The first copy takes the data to `.kv/staging`, and the second copy takes it back.
+/// The two locations of a backend's files while a running node converts or compacts its backend: the data directory
+/// itself, and `.kv/staging`. The node copies the data twice. The first copy takes the data to `.kv/staging`, and the
+/// second copy takes it back.
 ///
 /// The directory's marker file records which location holds the data, so replacing the marker is the only step that
 /// must be atomic. Any backend files in the other location are leftovers.
 ///
-/// If the backend's options fix the store's location, there is no second store to copy to, so the backend's files stay
-/// in `.kv/staging`.
+/// If the backend's options specify where the store is located, there is no second store to copy to, so the backend's
+/// files stay in `.kv/staging`.
 extension DataDirectory {
     static let stagingName = "staging"
     /// The name of an empty file in the staging directory, whose presence means that the data stays there.

@@ -270,8 +270,8 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     /// Frees part of the ballast (the space that is preallocated for a full disk) for a batch that failed because the
     /// disk is full. Returns whether any space was freed.
     ///
-    /// A batch with values may use the ballast too, because its last values were accepted before the shortage was
-    /// known, but such a batch gets only half of the ballast.
+    /// A batch that stores values, as opposed to only deleting, gets only half of the ballast. It may use the ballast
+    /// at all because its last values were accepted before the node knew that the disk was full.
     private func freeBallast(_ error: StorageError, _ holdsValues: Bool) -> Bool {
         guard ballast?.freeSome(keepingHalf: holdsValues) == true else { return false }
         notify(.flushFailed(error))

@@ -6,7 +6,7 @@ package struct FreeSpace: Hashable, Sendable {
     var free: Int
     /// The size of the free pages inside the backend's files. The journal cannot use them.
     var reusable = 0
-    /// The free space below which the node rejects values.
+    /// The threshold of free space below which the node rejects writes that store values.
     var diskReserve = 0
     /// The size of the accepted writes that the backend has yet to store.
     var unflushed = 0
@@ -58,8 +58,9 @@ package struct FreeSpace: Hashable, Sendable {
         // A frame goes either into an existing file or into a new one.
         let withoutReserve = max(unallocated, journalAllocated - journalReserveCapacity / 7 + min(unallocated, 0))
         let capacity = journalReserveLeft.map { max(usable, journalAllocated, $0) } ?? withoutReserve
-        // These values can be flushed only after deletes have freed space. The values must therefore not fill the
-        // journal's ordinary segments, which a large number of deletes also needs.
+        // Values that are accepted on a full disk can be flushed only after deletes have freed space. The values must
+        // therefore not fill the journal's ordinary segments (those outside its reserve), which a large number of
+        // deletes also needs.
         return min(capacity - unjournaled, max(journalReserveCapacity - acceptedWhileFull, usable / 2 - unflushed))
     }
 }

@@ -75,7 +75,8 @@ enum StringCommands {
     }
 
     private static func getMany(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        // A repeated key is read once, so the limit on reads does not bound the reply.
+        // Check the reply's size separately from the limit on reads, because a repeated key is read only once but
+        // appears in the reply each time.
         var size = 0
         return .array(
             try arguments.dropFirst().map { key in

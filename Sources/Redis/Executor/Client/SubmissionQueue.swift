@@ -56,9 +56,9 @@ struct SubmissionQueue {
         return batch
     }
 
-    /// Moves all submissions with the heavy client's token to the end of the queue. If no other token is waiting, it
-    /// moves only the submissions of the heavy client's connection. Returns how many submissions the next batch may
-    /// have.
+    /// Moves all submissions with the heavy client's access token to the end of the queue. If all waiting submissions
+    /// have that token, it moves only those of the heavy client's connection. Returns how many submissions the next
+    /// batch may have.
     private mutating func demoteHeavyClient() -> Int {
         guard let (heavy, wasSlow) = heavyClient.take() else { return submissions.count }
         let hasOtherToken = submissions.contains { $0.client.token != heavy.token }

@@ -36,8 +36,8 @@ struct PendingBatch {
     }
 
     /// Records a rejection by a full disk, and returns whether to run the batch again with fewer writes. A resent batch
-    /// runs again so that it can write its deduplication record. Without that record, its listener could only wait, and
-    /// so would the deletes queued behind the batch.
+    /// runs again so that it can write its deduplication record. Without that record, its listener would have to keep
+    /// waiting, which would also block the deletes queued behind the batch.
     /// - Parameter hasRemovals: whether the rejected group commit had removals, such as pops and trims, which store
     ///   records although they remove data.
     mutating func noteFullDisk(hasRemovals: Bool) -> Bool {

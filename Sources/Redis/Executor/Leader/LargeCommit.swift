@@ -2,9 +2,10 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// Commits a group commit in several transactions. It replaces the root with a `WriteSetMarker`, compares the versions
-/// that were read, and stages the writes as a `WriteSet`. A last transaction then commits the write set together with
-/// the deduplication records. A group commit that only reads needs only the comparisons.
+/// Uses several transactions for a group commit that is too large for one. It replaces the database's root record with
+/// a `WriteSetMarker`, checks that the records that were read still have the same versions, and stages the writes as a
+/// `WriteSet`. A last transaction then commits the write set together with the deduplication records. A group commit
+/// that only reads needs only the version comparisons.
 final class LargeCommit {
     enum Result {
         /// The commit succeeded. The value is the marker and its version, or `nil` if there is nothing to apply.
