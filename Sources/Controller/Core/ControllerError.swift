@@ -6,7 +6,8 @@ public struct ControllerError: Error, Hashable, Sendable, CustomStringConvertibl
         case unknownNode = "unknown_node"
         /// The change would leave too few nodes, or conflicts with a change in progress (409).
         case conflict
-        /// Retry soon (503): there is no map yet, or it is not yet clear which of two processes is the node.
+        /// Retry soon (503): there is no cluster map yet, or two processes claim to be the same node and it is not yet
+        /// clear which claim is valid.
         case notReady = "not_ready"
         /// The controller's own state can't be stored or trusted (503); nothing was changed.
         case unavailable

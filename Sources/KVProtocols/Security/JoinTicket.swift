@@ -1,5 +1,5 @@
-/// Identifies the invitation of a node that is not in the cluster's configuration file. It is not a credential: in a
-/// secured cluster, the node's certificate authenticates it.
+/// Identifies the invitation of a node that is not in the cluster's configuration file, by the IDs of the cluster and
+/// of the invitation. It is not a credential: in a secured cluster, the node's certificate authenticates it.
 package struct JoinTicket: Hashable, Sendable, Codable {
     package var cluster: UInt64
     package var invitation: UInt64

@@ -8,8 +8,8 @@ internal import KVService
 
 /// `GET /count` and `DELETE /keys`. Each request does a bounded amount of work and returns a cursor for the rest.
 struct PrefixEndpoint {
-    /// The cursor before the first key: a NUL, which no key contains. Many clients would mistake an empty cursor for
-    /// the end.
+    /// The cursor before the first key: a NUL, which no key contains. It is not the empty string, because many clients
+    /// would mistake an empty cursor for the end of the keys.
     private static let startCursor = Base64.encodeURLSafe([0])
     private static let commonParameters = ["prefix", "cursor", "timeout", "node"]
 

@@ -52,8 +52,9 @@ struct ReplicaState: Sendable {
         recentChanges = RecentChanges(
             capacity: settings.recentChanges,
             last: store.lastChanges(limit: max(settings.recentChanges, RecentChanges.minimumRememberedCount)),
-            // An empty member may have joined after many changes. A member with records may have missed changes since
-            // its last promise.
+            // The version after which the list of recent changes is complete. An empty member has no such version,
+            // because it may have joined after many changes. A member with records may have missed changes since its
+            // last promise.
             newest: store.digest == PartitionDigest()
                 ? nil : max(store.newest, Version(ballot: state.promised, sequence: 0)))
     }

@@ -23,8 +23,8 @@ struct NodeRegistry {
         let old = store.state.node(named: heartbeat.name)
         var record = NodeRecord(heartbeat, id: id)
         if let old {
-            // Do not retire the heartbeat's incarnation: a removed node that stores no data rejoins with the same data
-            // directory.
+            // Do not list the heartbeat's incarnation in `retired`, the data directories that must not rejoin. A
+            // removed node that stores no data rejoins with the same data directory.
             record.retired = old.retired.filter { $0 != heartbeat.incarnation }
             if old.incarnation != record.incarnation { record.retired.append(old.incarnation) }
             record.retired.removeFirst(max(0, record.retired.count - NodeRecord.maximumRetiredIncarnations))

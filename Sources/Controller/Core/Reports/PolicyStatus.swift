@@ -8,8 +8,9 @@ struct PolicyStatus {
 
     /// The policy that an operator last set with `kv policy`, or else the policy of the configuration file.
     ///
-    /// The file can only raise the replication factor and the write quorum. Otherwise a mistake, or an old file that
-    /// earlier releases ignored, could lower them, and the operator would notice only when a disk fails.
+    /// The file's policy is ignored if it would lower the replication factor or the write quorum. Otherwise a mistake,
+    /// or an old file that earlier releases ignored, could lower them, and the operator would notice only when a disk
+    /// fails.
     var desiredPolicy: ReplicationPolicy {
         if let operatorPolicy = view.state.policy { return operatorPolicy }
         guard let map = view.clusterMap, isFileWeaker(than: map.policy) else { return view.settings.policy }

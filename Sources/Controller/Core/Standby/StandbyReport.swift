@@ -20,8 +20,8 @@ struct StandbyReport {
         return view.state.members.map(\.id).filter { view.detector.isLive($0) && view.heartbeats[$0] == nil }
     }
 
-    /// Whether enough replicas of the controller's state are running, so that the fix is to repair their disks or links
-    /// rather than to bring nodes back. Always `true` for a separate controller.
+    /// Whether enough replicas of the controller's state are running, so that the operator must fix their disks or
+    /// links rather than bring nodes back. Always `true` for a separate controller.
     var needsOnlyRepair: Bool {
         guard let system = view.clusterMap?.system else { return true }
         let live: [NodeID] = system.everyone.filter {

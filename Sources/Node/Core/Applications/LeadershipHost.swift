@@ -49,8 +49,8 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
     /// Delays a planned leadership transfer while the application requests it, for at most `maximumDelayMilliseconds`.
     func delayLeadershipTransfer(_ isRequested: Bool) {
         guard isRequested || isDelayingTransfer, isCurrent, let replica = replicas[partition] else { return }
-        // The state machine would also reject the queued operations, but only after a prefetch, which would delay the
-        // leadership transfer.
+        // Reject the application's queued operations now. The state machine would also reject them, but only after a
+        // prefetch, which would delay the leadership transfer.
         if isSteppingDown { operations.rejectQueued(ofApplicationIn: partition) }
         closingSince = isSteppingDown ? closingSince ?? now : nil
         let shouldDelay = isRequested && now < (closingSince ?? now) + Self.maximumDelayMilliseconds

@@ -2,8 +2,8 @@ import KVProtocols
 import KVReplication
 import KVStorage
 
-/// Divides the core's time between requests and the replicas' integrity scans. The budget is measured in scan time
-/// rather than in pages, so a slow backend is scanned slowly.
+/// Divides the core's time between requests and the replicas' integrity scans, which read one page of keys at a time.
+/// The budget is measured in scan time rather than in pages, so a slow backend is scanned slowly.
 struct IntegrityScheduler {
     /// The maximum number of pages in one time slice. The limit ends a slice in which scans fail without taking time.
     private static let maximumPages = 256

@@ -1,8 +1,9 @@
 import KVProtocols
 
 /// Keeps a restarted node from voting until its peers have had a chance to reveal that its data directory was rolled
-/// back. A peer confirms the start by sending a journal position that is part of this node's history, or by remembering
-/// none: see `RollbackGuard`. Times are in milliseconds.
+/// back. Each peer sends the journal position that it remembers for this node. The peer confirms the start if that
+/// position is part of this node's history, or if it remembers no position: see `RollbackGuard`. Times are in
+/// milliseconds.
 struct StartGate {
     /// How long to wait for the remaining peers. Running peers connect within a few round trips.
     static let peerTimeout: UInt64 = 250

@@ -28,8 +28,8 @@ final class WatchFeed {
     private var generations: [NodeID: Int] = [:]
     /// The leaders whose last response reached its size limit.
     private var backloggedLeaders: Set<NodeID> = []
-    /// Whether the feed may end soon, as it does when a lock waiter leaves after one change. The feed's polls are then
-    /// short, because a poll cannot be withdrawn from its leader.
+    /// Whether the feed may end soon, as it does when its watcher is a client that waits for a lock and leaves after
+    /// one change. The feed's polls are then short, because a poll that a leader holds cannot be cancelled.
     private var mayEndSoon: Bool = false
 
     init(id: Int, scope: WatchScope, from cursor: WatchCursor) {

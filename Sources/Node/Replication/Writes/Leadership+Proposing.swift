@@ -95,8 +95,9 @@ extension Leadership {
 
     // MARK: - Trimming and resending
 
-    /// Removes the oldest proposals once every member has them. Keeps at most `maximumTail` proposals that only a
-    /// quorum has. When such a proposal is dropped, records which members may lack its key and need repair.
+    /// Removes the oldest proposals once every member has them. Proposals that only a quorum has are retained for the
+    /// lagging members, up to the limit that `Proposals.trim` derives from `maximumTail`. When such a proposal is
+    /// dropped, records which members may lack its key and need repair.
     mutating func trimProposals(of replica: borrowing ReplicaState, now: UInt64) {
         let (allMembers, maximumTail) = (replica.electorate.allNodes, replica.settings.maximumTail)
         let recentSince: UInt64 = now - min(now, replica.settings.retransmit)

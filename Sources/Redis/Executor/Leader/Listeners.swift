@@ -5,8 +5,8 @@ import KVRedisCommands
 /// The executor's sessions with the Redis listeners: their subscriptions, and the events that they poll for. Each
 /// listener is identified by its `sender` ID.
 final class Listeners {
-    /// The position of a request among all requests of its listener's lane: the batch number, and the index in that
-    /// batch.
+    /// The position of a request among those that a listener has sent through one `Lane`: the batch number, and the
+    /// index in that batch.
     typealias Position = (batch: UInt64, index: Int)
 
     private final class Session {
@@ -103,9 +103,9 @@ final class Listeners {
 
     // MARK: Subscriptions
 
-    /// Applies a listener's report of its subscriptions, unless the report is outdated. A delayed attempt of a batch
-    /// must not undo a newer report. That includes a later report in the same batch, because the attempt may not run
-    /// the whole batch.
+    /// Applies a listener's report of its subscriptions, unless the report is outdated. A listener may send a batch
+    /// more than once, and a delayed attempt must not undo a newer report. The newer report may even be later in the
+    /// same batch, because the delayed attempt may not run the whole batch.
     func subscribe(_ sender: UInt64, _ changes: [(topic: Topic, clients: Int)], at position: Position, now: UInt64) {
         let session = session(of: sender, now: now)
         guard position >= session.lastReport else { return }
@@ -200,9 +200,9 @@ final class Listeners {
         }
     }
 
-    /// Resumes the previous leadership's event stream by starting the session with the early events. The early events
-    /// replace the session's keyspace events, because they already include any events that a new subscription has
-    /// added.
+    /// Continues the previous leadership's event stream in this session. The session starts with the early events,
+    /// which are the keyspace events since this executor started. They replace the keyspace events that are already
+    /// queued for the session's new subscriptions, because they include those events.
     private func resume(_ session: Session, after end: EndedLeadership) {
         guard let events = earlyEvents.events else { return }
         session.events = events + session.events.filter { !$0.isKeyspaceEvent }
