@@ -13,8 +13,8 @@ extension LMDBEnvironment {
     static func createIfMissing(_ path: String, mapSize: Int) throws(LMDBError) {
         var status = stat()
         if lstat("\(path)/data.mdb", &status) == 0 {
-            // A dangling link or an empty file is an error, not a reason to start from scratch, because an unfinished
-            // database has a different name.
+            // A dangling link or an empty file is an error, not a reason to start from scratch. An interrupted creation
+            // cannot leave either behind, because it uses the temporary name.
             guard stat("\(path)/data.mdb", &status) == 0 else { throw LMDBError(code: errno) }
             guard status.st_size > 0 else { throw .truncated }
             return

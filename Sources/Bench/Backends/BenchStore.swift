@@ -81,9 +81,10 @@ final class BenchStore {
         if let failure { throw failure }
     }
 
-    /// Measures one cell, and then verifies the store's content.
-    /// - Parameter writerCountIndex: the index of the cell's number of writers, in ascending order. It selects the
-    ///   share of the keys that a delete cell deletes.
+    /// Measures one cell of the benchmark's results (one operation mix, value size and number of writers), and then
+    /// verifies the store's content.
+    /// - Parameter writerCountIndex: the index of the cell's number of writers among all measured numbers of writers,
+    ///   in ascending order. If the cell measures deletes, the index selects the share of the keys to delete.
     func measure(_ cell: BenchCell, _ plan: BenchPlan, writerCountIndex: Int) throws(StorageError) -> BenchResult {
         if cell.mix == .load {
             try replaceWithEmptyStore()

@@ -35,7 +35,8 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var reasonCodes: [ReasonCode]?
     /// The node that each entry of `reasons` is about; `nil` (null) unless its code begins with `node_`.
     package var reasonNodes: [String?]?
-    /// Remarks for operators about conditions that do not affect service. Level 5 releases do not send it.
+    /// Remarks for operators about conditions that do not affect service. Releases of cluster level 5 do not send this
+    /// field.
     package var notes: [String]?
     /// Actions that the operator can take. Absent when there is nothing to do, and in releases before 0.5.0.
     package var advice: [AdviceDocument]?
@@ -51,7 +52,8 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var alarm: [String]?
     /// Whether the controller can store its state. Every published release sends this field.
     package var storable: Bool?
-    /// Whether repairs are suspended until an operator runs `kv recover`. Level 5 releases do not send it.
+    /// Whether repairs are suspended until an operator runs `kv recover`. Releases of cluster level 5 do not send this
+    /// field.
     package var recoveryNeeded: Bool?
     /// The node that runs the embedded controller. Absent with a separate controller, and while none is active.
     package var active: String?

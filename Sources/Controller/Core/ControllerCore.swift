@@ -208,8 +208,8 @@ package final class ControllerCore {
     package func acknowledgeAlarm() throws(ControllerError) -> [String] { try massFailures.acknowledgeAlarm(view) }
 
     package func remove(_ name: String, afterStop: Bool = false) throws(ControllerError) {
-        // After a recovery, a dropped node may have continued the cluster separately. Removing that node would end the
-        // contact through which its continuation learns of this one.
+        // A node that a recovery has dropped may be running a separate copy of the cluster. Removing that node would
+        // end the contact through which that copy learns about this cluster.
         guard !view.isAwaited(name) || !gatekeeper.foreignProcesses.divergedNames(view).contains(name) else {
             throw ControllerError(
                 .conflict,

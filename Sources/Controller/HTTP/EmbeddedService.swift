@@ -71,8 +71,8 @@ package struct EmbeddedService: ControllerService {
         return .at(address)
     }
 
-    /// This node, followed by its connected peers. Key operations go to this node first, and never wait for the
-    /// controller.
+    /// This node, followed by its connected peers. The peers are marked `isUnreliable`, so that key operations go to
+    /// this node first. Key operations never wait for the controller.
     package func reachableNodes() -> [NodeEndpoint] {
         let status = directory.status
         let peers = (status.map?.nodes ?? []).filter {

@@ -1,7 +1,7 @@
 /// A series of valid requests that have failed on one node for the same cause. Times are in milliseconds.
 package struct FailedRequests: Hashable, Sendable, Codable {
-    /// What the failed requests were waiting for. In the values below, `node` is `FailedRequests.node`. Not an enum, so
-    /// that a cause from a later release still decodes.
+    /// What the failed requests were waiting for. In the descriptions below, `node` is `FailedRequests.node`. This is
+    /// not an enum, so that a cause from a later release still decodes.
     package struct Cause: RawRepresentable, Hashable, Sendable, Codable {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }
@@ -12,13 +12,13 @@ package struct FailedRequests: Hashable, Sendable, Codable {
         package static let replica = Cause(rawValue: "replica")
         /// The response of `node`, to which the requests were forwarded.
         package static let link = Cause(rawValue: "link")
-        /// A leader that has a quorum. The affected partitions have a replica on `node`.
+        /// The requests were waiting for a leader that has a quorum. The affected partitions have a replica on `node`.
         package static let leader = Cause(rawValue: "leader")
         /// The Redis database that `node` leads. A database runs one command at a time, so this cause indicates
         /// contention unless the leader reports `slowCommit`.
         package static let application = Cause(rawValue: "application")
-        /// The commits of a Redis database are waiting for `node`. A series with this cause does not mean that requests
-        /// have failed.
+        /// The commits of a Redis database are waiting for `node`. Unlike the other causes, this one does not mean that
+        /// requests have failed.
         package static let slowCommit = Cause(rawValue: "slow_commit")
     }
 

@@ -1,8 +1,8 @@
 import KVPlacement
 import KVProtocols
 
-/// The recent history of leaders, replicas and maps, from which the health status tells brief, planned changes from
-/// faults. It is kept only in memory.
+/// The recent history of leaders, replicas and maps. The health status uses it to distinguish brief, planned changes
+/// from faults. It is kept only in memory.
 struct HealthHistory {
     /// The maximum duration of a leadership transfer: finishing the operations in flight, an election, and one retry of
     /// the election.

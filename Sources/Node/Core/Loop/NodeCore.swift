@@ -14,7 +14,7 @@ final class NodeCore {
     private static let machineTickMilliseconds: UInt64 = 50
     private static let busyTurnMilliseconds: UInt64 = 10
 
-    // Each component refers only to the components above it.
+    // Each component refers only to the components that are declared before it.
     let context: CoreContext
     let cluster: ClusterState
     let peers: Peers

@@ -44,7 +44,7 @@ final class LocalReplica {
     func setVerifiesReads(_ isEnabled: Bool) { machine.verifiesReads = isEnabled }
     func setSendsApply(_ isEnabled: Bool) { machine.sendsApply = isEnabled }
     func update(fullNodes: [NodeID]) { machine.fullNodes = fullNodes }
-    /// While `isDelayed` is set, a leader that plans to step down does not do so before its deadline.
+    /// While `isDelayed` is set, a leader that plans to step down waits until the deadline of that plan.
     func delayClosing(_ isDelayed: Bool) { machine.delayStepDown(isDelayed) }
     func setTransfersLogs(_ isEnabled: Bool) { machine.transfersLogs = isEnabled }
 

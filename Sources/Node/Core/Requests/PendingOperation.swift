@@ -19,14 +19,14 @@ struct PendingOperation {
         }
     }
 
-    /// The recipient of the outcome.
+    /// The sender of the operation, which also receives the outcome.
     enum Origin {
         case client(@Sendable (OperationResult) -> Void)
         /// A client, for one operation of its batch.
         case batch(@Sendable (Int, OperationResult) -> Void, id: Int)
         /// A peer, which sent the request with this ID.
         case peer(NodeID, id: UInt64)
-        /// A peer without a link to the leader.
+        /// A peer that has no link to the leader, and therefore relays the operation through this node.
         case detour(NodeID, id: UInt64)
         /// This node itself, as the leader: a read barrier for a listing or a backup, or a read that deletes an expired
         /// key.
@@ -58,7 +58,8 @@ struct PendingOperation {
     let origin: Origin
     var stage: Stage
     var lastRejection: OperationRejection = .timeout
-    /// Whether the operation is waiting on this node, its leader, for a flush on a nearly full disk.
+    /// Whether this node is the leader and is holding the operation until a flush completes, because its disk is nearly
+    /// full.
     var awaitsFlush = false
     var quorumLostAt: UInt64?
     /// The time since which this node has known no reachable leader.

@@ -1,7 +1,8 @@
 import KVProtocols
 
-/// The nodes of the cluster map, with any newer addresses that they have reported. Without the reported addresses,
-/// nodes whose addresses all changed could not elect the controller that would publish the new addresses.
+/// The nodes of the cluster map, with any newer addresses that they have reported. If all nodes changed their
+/// addresses, they would need the reported addresses to elect a controller, because only a controller publishes new
+/// addresses in the map.
 struct PeerAddressBook {
     private var nodesInMap: [NodeInfo] = []
     private var nodesWithNewAddress: [NodeID: NodeInfo] = [:]

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Rule 4: a read returns only after R members of each set have confirmed that they still accept this leader's ballot,
-/// in a round sent after the read arrived.
+/// Rule 4: a read returns only after a read quorum (R members) of each member set has confirmed that it still accepts
+/// this leader's ballot, in a round sent after the read arrived.
 extension Leadership {
     func isConfirmed(_ waiting: WaitingOperation) -> Bool {
         waiting.round.map { confirmation.confirmedRound >= $0 } ?? false
@@ -68,7 +68,7 @@ extension Leadership {
         while let waiting = waiters.takeConfirmed(upTo: completedRound) { proceed(waiting, of: &replica, in: &turn) }
     }
 
-    /// Responds to the reads and barriers whose earlier proposals are all chosen.
+    /// Responds to each read and barrier for which all proposals that preceded it are chosen.
     mutating func respondToCommittedReads(in turn: inout Turn<some ReplicaStore>) {
         while let read = waiters.takeRead(before: proposals.firstUnchosen) { turn.respond(read.id, read.outcome) }
         guard knowsAllKeys, waiters.hasBarriers else { return }

@@ -2,13 +2,14 @@ public import KVProtocols
 
 /// A leader's statement of its versions of some keys, for another replica to confirm (rule 14).
 public struct VersionClaim: Hashable, Sendable {
-    /// The most keys in one claim. The leader attests further keys locally.
+    /// The maximum number of keys in one claim. The leader attests any further keys locally, by checking them against
+    /// its own digest.
     public static let maximumKeys = 32_768
 
     public var keys: [Key]
-    /// A checksum of the digest buckets of the keys. Replicas with the same checksum were given the same records.
-    /// Comparing it keeps a lagging replica from confirming a version that is stale both on that replica and on the
-    /// leader.
+    /// A checksum of the digest buckets that contain the keys. Replicas with the same checksum were given the same
+    /// records. Without this comparison, a lagging replica could confirm a stale version that the leader's store also
+    /// returns.
     public var buckets: UInt64
     /// A checksum of the versions that the store returns for the keys.
     public var versions: UInt64
@@ -31,8 +32,8 @@ public struct VersionClaim: Hashable, Sendable {
     }
 }
 
-/// The versions that waiting operations depend on, and the progress of their verification. A key's version is kept from
-/// the leader's claim until no operation needs the key.
+/// The key versions that waiting operations depend on, and the progress of their verification. A key's version is kept
+/// from the time the leader claims it until no operation needs the key.
 struct VersionClaims: Sendable {
     private struct Entry: Sendable {
         var version: Version?

@@ -9,9 +9,9 @@ struct TombstoneQueue: Sendable {
         var holders: Electorate.Set = 0
     }
 
-    /// The maximum number of candidates. Each candidate waits twice, before the members are queried and before it is
-    /// purged, and this limit is enough for 40,000 deletes per second. A `TombstoneSearch` finds the tombstones that do
-    /// not fit.
+    /// The maximum number of candidates, which is enough for 40,000 deletes per second. Each candidate waits in the
+    /// queue twice: once before the members are queried, and once before it is purged. A `TombstoneSearch` finds the
+    /// tombstones that do not fit.
     private static let maximumCount = 65_536
 
     private var candidates: [Key: Candidate] = [:]

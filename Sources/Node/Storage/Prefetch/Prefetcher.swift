@@ -93,7 +93,7 @@ package final class Prefetcher {
         lookupTimes.record(nanoseconds)
     }
 
-    /// Reads a page from the backend, bypassing the cache.
+    /// Reads one page of a scan from the backend, bypassing the cache.
     func scan(_ request: ScanRequest) throws(StorageError) -> ScanStep {
         if scanLatency.isSlow { blockingReadCount += 1 }
         let startedAt = clock.monotonicNanoseconds()

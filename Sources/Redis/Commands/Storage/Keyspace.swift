@@ -19,11 +19,12 @@ package final class Keyspace {
     /// Whether this group commit runs on a full disk, which accepts only deletes. The caller must then call
     /// `UnrecordedGarbage(replacingTasksOf:)` at the end of each request.
     package var isFullDiskMode = false
-    /// Whether a full disk also accepts reclaim tasks and the root, which makes `UnrecordedGarbage` unnecessary.
+    /// Whether reclaim tasks and the root record can be written even on a full disk, which makes `UnrecordedGarbage`
+    /// unnecessary.
     package var storesTasksOnFullDisk = false
     /// Whether a write that replaces a plain string or creates a key may skip comparing the old record. This requires
-    /// that the leader's replica has every committed record. At worst, a corrupt backend then hides a collection, whose
-    /// pages are not reclaimed.
+    /// that the leader's replica has every committed record. At worst, a corrupt backend fails to return an existing
+    /// collection, so the write replaces that collection without reclaiming its pages.
     package var allowsBlindWrites: Bool = false
     /// The ID of the write set that is waiting for disk space, if there is one.
     package var pendingWriteSetID: UInt64?
@@ -227,7 +228,7 @@ package final class Keyspace {
     }
 
     /// Updates the reclaim task that is due when the collection expires. The task is needed because the store deletes
-    /// an expired head without running a command.
+    /// an expired head without running a Redis command, so nothing else would reclaim the collection's pages.
     private func moveExpiryTask(of recordKey: Key, from old: Entry?, to new: Entry?) throws {
         let task: (Entry?) -> ReclaimTask? = { entry in
             guard let entry, entry.pageCount > 0, entry.expiryTaskDueAt != 0 else { return nil }

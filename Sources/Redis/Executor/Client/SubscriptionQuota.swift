@@ -19,8 +19,8 @@ package final class SubscriptionQuota {
         package static let readOnly = Limits(wildcardBytes: 4 << 10, patternSubscriptions: 32_768)
     }
 
-    /// The size of the subscription changes that are still being reported to the executor although no client waits for
-    /// them.
+    /// The size of the subscription changes whose clients have stopped waiting, but which are still being reported to
+    /// the executor.
     package var abandonedBytes: Int = 0
     private let limits: Limits
     private var subscriberCounts: [Topic: Int] = [:]
