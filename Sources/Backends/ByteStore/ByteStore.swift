@@ -88,8 +88,9 @@ extension ByteStore {
 /// Opens stores of one `ByteStore` type. Used by the type's `factory`, and by its table of C functions if it is
 /// exported as a plugin.
 package struct ByteStoreDefinition: Sendable {
-    /// The capabilities of every `ByteStore`: the smallest permitted limit on a value's length, and the weakest
-    /// guarantee about corruption, so that authors need not declare any capabilities. The node splits longer values.
+    /// The capabilities of every `ByteStore`. They promise as little as possible, so that authors need not declare any
+    /// capabilities: `maximumValueLength` is about the 1 MiB that every backend must support, and with
+    /// `blockChecksums`, one corrupt record may make its neighbors unreadable. The node splits longer values.
     package static var capabilities: BackendCapabilities {
         var capabilities = BackendCapabilities(
             atomicBatches: true, durable: true, orderedScan: true,

@@ -52,8 +52,9 @@ final class LMDBPageCheck {
     private var pendingSubtrees: [LMDBTree] = []
 
     /// Checks the latest committed state of an open environment that has no writer.
-    /// - Throws: `.inconsistentPages` if the pages are inconsistent. An unreadable block ends the check without a
-    ///   result, and the error is reported when the block's content is needed.
+    /// - Throws: `.inconsistentPages` if the pages are inconsistent. If a disk block is unreadable and the file lacks
+    ///   no pages, the check stops early without throwing. That read error is reported later, when the block's content
+    ///   is needed.
     static func run(_ environment: OpaquePointer) throws(LMDBError) {
         var information = MDB_envinfo()
         var statistics = MDB_stat()

@@ -168,7 +168,8 @@ public final class SQLiteBackend: StorageBackend {
     }
 
     /// Checkpoints the log if it is long.
-    /// - Parameter truncates: whether to truncate the log instead, which frees its disk space.
+    /// - Parameter truncates: whether to checkpoint the log regardless of its length and then truncate it, which frees
+    ///   its disk space.
     private func checkpoint(_ writer: SQLiteWriter, truncates: Bool = false) throws(StorageError) {
         do throws(SQLiteError) {
             if truncates { try writer.truncateLog() } else { try writer.checkpointIfLong() }

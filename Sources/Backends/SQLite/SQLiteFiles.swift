@@ -37,8 +37,9 @@ enum SQLiteFiles {
         }
     }
 
-    /// Makes the directory's entries and the empty log durable. Otherwise the beginning of an older log, left
-    /// incomplete by a failed sync, might reappear. SQLite syncs the directory too, but doesn't report a failure.
+    /// Syncs the write-ahead log, which opening normally truncates, and the directory's entries. Without this sync, the
+    /// beginning of an older log, left incomplete by a failed sync, might reappear. SQLite syncs the directory too, but
+    /// doesn't report a failure.
     static func sync(_ directory: String) throws(StorageError) {
         try sync("\(directory)/\(SQLiteSchema.fileName)-wal", O_RDWR)
         try sync(directory, O_RDONLY | O_DIRECTORY)

@@ -25,8 +25,8 @@ extension BenchReport {
         .base circle{fill:var(--back);stroke:var(--base);stroke-width:2}
         """
 
-    /// A table of the cost per operation as a multiple of the baseline's cost, with a row for each cell and a column
-    /// for each contender that has a baseline.
+    /// A table of the cost per operation as a multiple of the baseline's cost. It has a row for each `BenchCell` (a
+    /// combination of value size, mix and number of writers), and a column for each contender that has a baseline.
     private var ratioTable: String {
         let withBaseline = contenders.filter { $0.baseline != nil }
         guard !withBaseline.isEmpty else { return "" }

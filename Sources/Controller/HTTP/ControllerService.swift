@@ -21,7 +21,8 @@ package protocol ControllerService: Sendable {
     /// Allows this process to create the cluster even if `allow_bootstrap` is false. Call it only while there is no
     /// cluster ID.
     func bootstrap() async throws -> BootstrapProgress
-    /// Lets a node without a map join the cluster that the named node reports. Returns `false` for a repeated request.
+    /// Lets this node, while it has no map, join the cluster that the node `name` reports (`kv bootstrap --from`).
+    /// Returns `false` if the previous call named the same node.
     func rejoin(through name: String) throws -> Bool
 
     /// The cluster ID in decimal; `nil` before the first map. Any request may need it, so it must be cheap.
@@ -82,7 +83,8 @@ package protocol ControllerService: Sendable {
     /// The progress of the upgrade to the newest cluster version. Changes nothing.
     func upgradeStatus() async throws -> UpgradeDocument
     func finishUpgrade() async throws
-    /// Moves a separate controller's state to the nodes. Repeating the call is harmless.
+    /// Retires a separate controller: moves its state to the nodes, which then elect an embedded controller. Repeating
+    /// the call is harmless.
     func retire() async throws
     /// Rebuilds the cluster map from the nodes or, in a dry run, only reports the plan. Takes seconds.
     func recover(_ request: RecoveryRequest) async throws -> RecoveryDocument

@@ -53,7 +53,8 @@ final class StopNoticeLink: ControllerLink {
     init(_ link: any ControllerLink) { self.link = link }
 
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
-        // An unreachable controller does not direct clients here either.
+        // A failed heartbeat also ends the wait, because an unreachable controller does not direct clients to this
+        // node.
         defer { if heartbeat.isStopping == true { resumeWaiters() } }
         return try await link.heartbeat(heartbeat)
     }

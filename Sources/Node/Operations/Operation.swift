@@ -66,8 +66,8 @@ public enum Condition: Hashable, Sendable {
     case absent
     /// The key has a value with one of these versions (`If-Match: "…"`).
     case version([Version])
-    /// The key has a value with this version. If the put leaves the value unchanged, watchers are not notified.
-    /// Requires cluster level 10.
+    /// The key has a value with this version. Unlike with `.version`, watchers are not notified of a put that leaves
+    /// the value unchanged. Requires cluster level 10.
     case renewal(Version)
 }
 

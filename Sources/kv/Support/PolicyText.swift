@@ -36,8 +36,8 @@ extension HealthDocument {
         let state: String =
             unavailable.writes > 0 || unavailable.reads > 0
             ? "writes fail in \(counted(unavailable.writes, "partition")), reads in \(unavailable.reads)"
-            // The redundancy is not reliable yet, because it counts nodes that have not sent a heartbeat to the new
-            // controller.
+            // While the controller is starting, the redundancy is not reliable, because it counts nodes that have not
+            // yet sent that controller a heartbeat.
             : verdict == .starting ? "the margin is not known yet" : "survives \(redundancy.failuresText)"
         return [
             "policy: \(policy.text)",

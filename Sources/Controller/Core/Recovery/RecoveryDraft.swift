@@ -14,8 +14,8 @@ struct RecoveryDraft {
     var highestCounter: UInt64
     var highestNodeID: UInt32
 
-    /// The size of the gap in node IDs, so that the IDs of members that return later cannot collide with IDs assigned
-    /// after the recovery.
+    /// How many node IDs a recovery skips at least, so that the IDs of members that return later cannot collide with
+    /// IDs assigned after the recovery.
     private static let nodeIDGap: UInt32 = 100_000
 
     /// Checks that the recovery is needed and possible, and that the operator has accepted its losses and risks.

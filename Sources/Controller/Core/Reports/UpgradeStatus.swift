@@ -18,8 +18,8 @@ struct UpgradeStatus {
         view.state.members.filter { (view.heartbeats[$0.id]?.level ?? ClusterLevel.oldest) < level }.map(\.name)
     }
 
-    /// Notes about the next step of an unfinished upgrade. These are not health reasons, because the cluster serves
-    /// normally.
+    /// Notes about the next step of an unfinished upgrade. They are not listed among the reasons for the cluster's
+    /// health status, because the cluster serves normally.
     func notes() -> [String] {
         guard let map = view.clusterMap, map.level < ClusterLevel.newest else { return [] }
         let outdatedNodes = membersBelow(ClusterLevel.newest)

@@ -4,13 +4,14 @@ import KVProtocols
 /// Followers track them too, because the leader can change. The storage's expiry search finds the keys that do not fit
 /// here, and those that were written before a restart. Times are in milliseconds since 1970.
 final class ExpiryQueue {
-    /// Keys that expire within the same interval of this length share a slot.
+    /// The length of a time slot. Keys that expire within the same time slot are grouped together. In this type, "slot"
+    /// always means a time slot, not a hash slot.
     private static let slotMilliseconds: UInt64 = 100
     private static let retryInterval: UInt64 = 1_000
     static let maximumRetries = 30
 
-    /// The key prefixes whose expiry an application has delayed. Such a key is not deleted at its expiry time, and
-    /// `takeExpired` returns it again a second later.
+    /// The key prefixes whose expiry an application has delayed. A key with such a prefix is not deleted at its expiry
+    /// time, and `takeExpired` returns it again a second later.
     var holds = ExpiryHolds()
     private let capacity: Int
     private var entries: [Key: (slot: UInt64, retries: Int)] = [:]

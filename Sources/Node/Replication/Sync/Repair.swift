@@ -13,14 +13,15 @@ struct Repair: Sendable {
     /// A bit mask of the buckets in which the member differs in keys other than the recently changed ones.
     var bucketsToWalk: UInt64 = 0
     var round: UInt64
-    /// The last round whose page was requested.
+    /// The last `round` in which a page of the walk was requested from the member.
     var requestedRound: UInt64 = 0
     var walkPosition: Key?
     /// Whether the member has no records beyond `walkPosition`, except those that this leader has sent since. The
     /// member's pages then no longer need to be requested.
     var memberHasNoMoreKeys = false
     var isWalkFinished = false
-    /// Copies that the member has not acknowledged, in the order in which they were first sent.
+    /// The pages of copies (records that the leader has sent to the member) that the member has not acknowledged, in
+    /// the order in which they were first sent.
     var unacknowledgedPages: [Page] = []
     var sentAt: UInt64
     /// When the repair began, or the member last responded.
@@ -116,7 +117,8 @@ struct Repair: Sendable {
         round = next
     }
 
-    /// Reduces a page to the copies that are still outstanding.
+    /// Replaces the content of the unacknowledged page that has this `round` with `records`, the copies that are to be
+    /// resent. Removes the page if there are none.
     mutating func replacePage(_ round: UInt64, with records: [KeyRecord]) {
         guard let position = unacknowledgedPages.firstIndex(where: { $0.round == round }) else { return }
         guard !records.isEmpty else {

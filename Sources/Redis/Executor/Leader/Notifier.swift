@@ -2,9 +2,9 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// Orders the publications of group commits and the events of expired keys, and passes them to the listeners. It passes
-/// them in slices, so that they neither stall the event loop nor overflow a listener's session. If it cannot deliver an
-/// event, it reports a *gap*, which tells the listeners that events are missing.
+/// Orders the publications (messages for subscribers) of group commits and the events of expired keys, and passes them
+/// to the listeners. It passes them in slices, so that they neither stall the event loop nor overflow a listener's
+/// session. If it cannot deliver an event, it reports a *gap*, which tells the listeners that events are missing.
 final class Notifier {
     /// How many milliseconds a new leader holds back expiry events, so that listeners can report their subscriptions.
     static let holdMilliseconds: UInt64 = 1_000
@@ -22,8 +22,8 @@ final class Notifier {
     /// Whether expirations were missed. This is a gap only if `expired` events are enabled.
     private var hasLostExpirations = false
     private var droppedExpirationCount: UInt64 = 0
-    /// The root's record, which holds the settings for keyspace events. It is known after the first group commit. Even
-    /// a listener's report of its subscriptions runs in a group commit.
+    /// The database's root record (see `Root`), which holds the settings for keyspace events. It is known after the
+    /// first group commit. Even a listener's report of its subscriptions runs in a group commit.
     var root: Bytes? {
         didSet { isRootKnown = true }
     }
@@ -80,8 +80,8 @@ final class Notifier {
                 if expiration.expiresAt <= records.now, isWritten || now >= expirationsHeldUntil {
                     enqueue(expiration, events)
                 } else if !isWritten || records.writtenValue(of: expiration.key)?.expiresAt == expiration.expiresAt {
-                    // Keep the expiration for later. The remaining expirations are dropped, because clients saw the
-                    // record replaced before it expired.
+                    // Keep the expiration for later. An expiration that matches neither branch is dropped, because
+                    // clients saw the record replaced before it expired.
                     deferredExpirations.append(expiration)
                 }
             }
