@@ -1,7 +1,7 @@
 internal import KVDocuments
 internal import KVProtocols
 
-/// Requests for all keys with a prefix.
+/// The requests that list, count or delete the keys with a given prefix.
 extension HTTPConnection {
     func page(of listing: ListingRequest, after cursor: String) async throws(StoreError) -> ListingPage {
         var query: [(String, String)] = listing.keys.query

@@ -82,7 +82,8 @@ package final class CertificateGate: Sendable {
         }
     }
 
-    /// Returns the client's certificate; `nil` if its CA may no longer be trusted.
+    /// Returns the client's certificate; `nil` if a CA has been removed since the connection opened, because that CA
+    /// may have signed the certificate.
     private static func certificate(of channel: any Channel, _ certificates: ClusterCertificates) async throws
         -> Credential?
     {

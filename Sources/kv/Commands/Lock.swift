@@ -57,8 +57,8 @@ struct Lock: AsyncParsableCommand {
         // Use one event loop instead of the default of one per core. This must come before the first HTTP client is
         // created, because setting the count later traps.
         NIOSingletons.groupLoopCountSuggestion = 1
-        // SIGTERM is sent at 75% of the TTL, and SIGKILL after this grace period. That leaves at least 10% of the TTL
-        // for clock skew between nodes.
+        // If the lock cannot be renewed, the command gets SIGTERM at 75% of the TTL, and SIGKILL after this grace
+        // period. That leaves at least 10% of the TTL for clock skew between nodes.
         let child = try GuardedCommand(command, grace: min(ttlDuration * 0.15, .seconds(10)))
         try await child.exit {
             try await withTaskExecutorPreference(Self.executor) {

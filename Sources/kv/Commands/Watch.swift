@@ -76,7 +76,8 @@ struct Watch: AsyncParsableCommand {
         state.command = exec.map { EventCommand(script: $0) }
         let client = target.client(node: node)
         while true {
-            // Leaders keep only recent changes, so reconnect immediately if the stream has been open for a while.
+            // Leaders keep only recent changes, so a delayed reconnect could miss some. The delay therefore counts from
+            // the start of this attempt, and a stream that has been open for a while reconnects immediately.
             let nextAttempt = ContinuousClock.now + Watch.retryDelay
             do {
                 var events = try await client.events(path, after: state.resumePosition, heartbeatSeconds: seconds)
@@ -146,7 +147,7 @@ private struct WatchState {
     private mutating func showCurrentKeys() async throws {
         guard var keys = initialKeys.take() else { return }
         defer { initialKeys = keys }
-        // Without this line, a consumer could not drop the keys whose deletion it has missed.
+        // Print a reset line first. Without it, a consumer could not drop the keys whose deletion it has missed.
         Terminal.write(Array((format == .raw ? "reset\n" : "{\"event\":\"reset\"}\n").utf8))
         try await keys.list { event in
             let change: Change? = Change(event)

@@ -4,7 +4,8 @@ import KVProtocols
 
 /// Selects the steps that `GET /health` recommends to the operator.
 struct StatusAdvice {
-    /// The maximum number of nodes for which steps are shown. Steps for further nodes appear as the first nodes return.
+    /// The maximum number of nodes for which steps are shown. Steps for further nodes appear as the shown nodes come
+    /// back up.
     private static let maximumNodes = 8
 
     let view: ClusterView
@@ -13,8 +14,8 @@ struct StatusAdvice {
     let admission: Admission
     /// The nodes whose simultaneous failure has paused re-replication.
     let alarmedNodes: [String]
-    /// The nodes that have continued the cluster apart from this controller after a recovery. See
-    /// `ForeignProcesses.divergedNames`.
+    /// The nodes that have run separately from this controller since a recovery, as a second continuation of the
+    /// cluster. See `ForeignProcesses.divergedNames`.
     let divergedNodes: [String]
 
     func steps() -> [AdviceDocument] {

@@ -84,7 +84,8 @@ struct Admission {
         guard !name.isEmpty, name.utf8.count <= 255, !heartbeat.address.isEmpty else {
             return "A node needs a name of 1 to 255 bytes and an address."
         }
-        // After a recovery through a joined node, the stored settings may list only that node.
+        // If the cluster was recovered through a node that had joined with `kv node --join`, the stored settings may
+        // list only that node.
         let isEmbeddedMember = view.clusterMap?.system != nil && view.state.node(named: name)?.isRemoved == false
         let wasConfigured: Bool = view.clusterMap?.dropped(named: name)?.launch?.isJoined == false
         // `Invitations` checks the names of nodes with a ticket.
@@ -198,8 +199,8 @@ struct Admission {
     }
 
     /// Defers the decision about a process that may be a copy.
-    /// - Throws: `.notReady` if the reply need not restrict the process while it waits, or if the process's release
-    ///   cannot handle such a reply.
+    /// - Throws: `.notReady` if the process needs no restrictions while it waits and only has to retry, or if its
+    ///   release cannot handle a reply with such restrictions.
     private mutating func postpone(_ heartbeat: Heartbeat, _ record: NodeRecord, isOutdated: Bool, _ view: ClusterView)
         throws(ControllerError) -> Decision
     {
@@ -247,7 +248,7 @@ struct Admission {
         ]
     }
 
-    /// Whether a member has sent a heartbeat since this process started, is up, and has the expected data directory.
+    /// Whether a member has sent a heartbeat since this controller started, is up, and has the expected data directory.
     private func isIntact(_ node: NodeID, _ view: ClusterView) -> Bool {
         view.detector.isLive(node) && view.heartbeats[node] != nil && rejections[view.name(of: node)] == nil
     }

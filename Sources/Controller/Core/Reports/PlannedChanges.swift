@@ -33,8 +33,8 @@ struct PlannedChanges {
         }
     }
 
-    /// Whether this process is still waiting for the first heartbeat of a member that is presumed up, or has not yet
-    /// seen every partition working.
+    /// Whether this controller has not yet seen every partition working, or is still waiting for the first heartbeat of
+    /// a member that is presumed up.
     func isStarting(_ assessment: Assessment) -> Bool {
         assessment.partitions.contains(where: \.isStarting)
             || view.state.members.contains { view.heartbeats[$0.id] == nil && view.detector.isLive($0.id) }

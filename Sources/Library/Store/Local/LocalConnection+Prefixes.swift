@@ -5,7 +5,7 @@ import KVNodeHTTP
 import KVProtocols
 import KVService
 
-/// Calls for all keys with a prefix.
+/// The calls that list, count or delete the keys with a given prefix.
 extension LocalConnection {
     /// Fetches one page of a listing. The cursor is the key after which the page starts.
     func page(of listing: ListingRequest, after cursor: String) async throws(StoreError) -> ListingPage {

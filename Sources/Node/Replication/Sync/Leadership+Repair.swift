@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// The second half of rule 7: the leader repairs members outside the quorum by copying records to them, one member at a
-/// time. `Repair` holds the progress.
+/// The leader repairs members outside the quorum by copying records to them, one member at a time. `Repair` holds the
+/// progress. This is the second half of rule 7 (Sync) in docs/maintainers/protocol.md.
 extension Leadership {
     mutating func tickRepair(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard knowsAllKeys, plannedStepDown == nil else { return }
@@ -237,8 +237,8 @@ extension Leadership {
         {
             return .copy(unattested)
         }
-        // Attesting each key can cost a scan of its range, because the write of the previous key invalidates the cached
-        // page.
+        // Checking a record against the digest (attesting it) can cost a scan of the key's range for every key, because
+        // the write of the previous key invalidates the cached page.
         guard turn.store.hasTimeInTurn else { return .postponed }
         let own: Record?
         switch replica.attestedRecord(of: key, store: turn.store) {

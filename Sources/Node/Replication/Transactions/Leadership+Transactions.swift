@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Rule 12: a transaction is chosen together with the transaction record that lists it, and only then are its writes
-/// proposed. Until then its keys are locked against reads and writes.
+/// A transaction is chosen together with the transaction record that lists it, and only then are its writes proposed.
+/// Until then its keys are locked against reads and writes. This is rule 12 (Transact) in docs/maintainers/protocol.md.
 extension Leadership {
     func isLocked(_ key: Key) -> Bool { transactions.isLocked(key) }
 

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// The digests of the records that were read back from a copy.
+/// The digests of the records that `LiveCopy` has read back from its target backend (the copy) to verify it.
 ///
 /// A corrupt source can omit records from its scans, and the copy would then match those incomplete scans. Only the
 /// digests that the source stored with each flush show that records are missing.

@@ -1,7 +1,7 @@
 import KVProtocols
 import KVRedisCommands
 
-/// The client that has sent a submission. A lane lets different clients take turns.
+/// Identifies the client that has sent a submission, so that a `Lane` can let different clients take turns.
 package struct ClientIdentity: Hashable, Sendable {
     let token: String
     let connection: Int
@@ -69,8 +69,8 @@ final class Submission {
         }
     }
 
-    /// Whether the submission has only simple commands, of any size. A long wait is then explained by its size, rather
-    /// than by a command that may have hung the leader.
+    /// Whether the submission has only simple commands, of any size. A long wait is then explained by the submission's
+    /// size, rather than by a command that may have hung the leader.
     var hasOnlySimpleCommands: Bool {
         requests.allSatisfy { $0.calls.allSatisfy { Self.simpleCommands.contains($0.command.name) } }
     }

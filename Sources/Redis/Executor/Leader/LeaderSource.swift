@@ -10,7 +10,7 @@ final class LeaderSource: RecordSource {
         case needsWorker
         /// A scan has to wait until the replica is known to be complete.
         case needsBarrier
-        /// The root shows that a write set has to be finished first.
+        /// The database's root record marks an unfinished `WriteSet`, which has to be finished first.
         case needsWriteSet
     }
 
