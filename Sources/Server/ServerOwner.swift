@@ -4,7 +4,8 @@ package import ServiceLifecycle
 
 /// What runs a server and decides when it stops: a dedicated process, or an application that embeds the server.
 package enum ServerOwner: Sendable {
-    /// The server runs in a dedicated process, and stops on SIGTERM or SIGINT.
+    /// The server runs in a dedicated process, and stops on SIGTERM or SIGINT. With `stopsOnEndOfInput`, it also stops
+    /// when standard input closes.
     case process(stopsOnEndOfInput: Bool)
     /// The server is embedded in an application, and stops with the graceful shutdown of its enclosing `ServiceGroup`.
     case host(any NodeHost)

@@ -1,7 +1,7 @@
 package import KVProtocols
 
-/// A configuration with an embedded controller, which an application builds in code. It produces the same JSON tree as
-/// a file, so the same validation applies.
+/// A configuration that an application builds in code, for a cluster with an embedded controller. It produces the same
+/// JSON tree as a file, so the same validation applies.
 ///
 /// Each value has a `source`: the name of the argument that error messages refer to.
 package struct ComposedConfiguration {

@@ -207,8 +207,8 @@ public final class ClusterCertificates: Sendable {
 
     // MARK: Connections
 
-    /// Registers a connection, so that it is closed when a CA is removed if it was authenticated by a certificate. Call
-    /// this before creating the TLS handler.
+    /// Registers a connection. When a CA is removed, the registered connections that were authenticated by a
+    /// certificate are closed. Call this before creating the TLS handler.
     package func track(_ channel: any Channel, isPeer: Bool) { connections.add(channel, isPeer: isPeer) }
 
     /// Whether no CA has been removed since the call to `track`.

@@ -12,8 +12,8 @@ internal import NIOCore
 struct BackupEndpoints {
     let service: KeyService
 
-    /// `GET /backup` returns the number of partitions, the cluster level, and whether backups and raising versions are
-    /// possible.
+    /// `GET /backup` returns the number of partitions, the cluster level, whether that level supports backups, and
+    /// whether the client may call `POST /restore/floor`.
     func describe(_ request: RequestContext) async throws -> Response {
         try request.requireMethod(.get, .head)
         _ = try parameters(of: request, known: [])

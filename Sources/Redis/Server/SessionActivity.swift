@@ -13,7 +13,7 @@ struct SessionActivity {
     ]
 
     private var lastCommandName: String = "NULL"
-    /// The last command's second argument, if it may be a subcommand.
+    /// The word after the last command's name, if that word may be a subcommand.
     private var lastSubcommand: Bytes?
     private var hasListedMasters: Bool = false
     private var hasSentNonSentinelCommand: Bool = false

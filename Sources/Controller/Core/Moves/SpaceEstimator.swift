@@ -58,8 +58,8 @@ struct SpaceEstimator {
             }
             let since: Int = move.exhaustedAt ?? view.now
             moves[index]?.exhaustedAt = exhaustedNodes.isEmpty ? nil : since
-            // Wait for the report lag, unless the member's disk is full: the planner would then finish the move without
-            // that member.
+            // Wait for the report lag before treating the move as out of space. Do not wait if the member's disk is
+            // full, because the planner would finish the move without that member in the meantime.
             guard let node = exhaustedNodes.min(),
                 view.now - since >= Self.reportLagMilliseconds || view.heartbeats[node]?.isFull == true
             else { continue }

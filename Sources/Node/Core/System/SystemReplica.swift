@@ -165,7 +165,7 @@ final class SystemReplica {
     }
 
     private func admits(_ message: Message) -> Bool {
-        // Records that the journal cannot take would accumulate in memory.
+        // While the journal is blocked, accepted records would accumulate in memory.
         let hasSpace = !context.storage.isJournalBlocked
         switch message {
         case .accept(let key, let record), .copy(let key, let record):

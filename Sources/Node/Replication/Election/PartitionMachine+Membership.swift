@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Rule 8: adopting memberships, and ending a leadership in an orderly way.
+/// Rule 8 of `docs/maintainers/protocol.md`: adopting memberships, and ending a leadership in an orderly way.
 extension PartitionMachine {
     /// Handles a membership from the cluster map or a peer. A leader first lets its in-flight writes finish, so that a
     /// planned change leaves no write with an unknown outcome. A message that needs the newer membership immediately is

@@ -37,7 +37,7 @@ package final class BackendChanger: Sendable {
         package var hasNoWriters = false
         /// Returns the names of the node's metadata entries, excluding the entries that the storage layer owns.
         package var metadataNames: @Sendable (any StorageBackend) throws(StorageError) -> [String]
-        /// Returns the store in the given directory that an earlier change left behind, if any; see
+        /// Searches the given directory for a store that an earlier change left behind; see
         /// `DataDirectory.removeLeftovers`.
         package var findLeftover: @Sendable (String) throws(StorageError) -> DataDirectory.Leftover?
         /// Called when a change starts, finishes or fails.

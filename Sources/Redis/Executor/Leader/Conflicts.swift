@@ -8,8 +8,8 @@ struct Conflicts {
         "the command was not applied, because its keys kept changing or expiring while it ran; use fewer keys at a time"
     )
 
-    /// The number of conflicts after which a request that runs alone is rejected. The lower limit `maximumSlowAttempts`
-    /// applies once those attempts have taken `slowMilliseconds` in total.
+    /// The number of conflicts after which a request that runs alone is rejected. Once its attempts have taken
+    /// `slowMilliseconds` in total, the smaller `maximumSlowAttempts` applies instead.
     private static let maximumAttempts = 16
     private static let maximumSlowAttempts = 3
     private static let slowMilliseconds: UInt64 = 500
@@ -33,7 +33,7 @@ struct Conflicts {
     /// Records a conflict, given how many requests of the batch ran and for how long.
     mutating func recordConflict(requestCount: Int, milliseconds: UInt64) {
         count += 1
-        // Another batch may have caused the first conflict.
+        // Several batches commit together, so another batch may have caused the first conflict.
         guard count > 1 else { return }
         requestLimit = max(requestCount / 4, 1)
         if rejectsFirstRequest {

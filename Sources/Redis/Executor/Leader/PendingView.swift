@@ -2,8 +2,10 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// The records as they will be once the `PendingWrites`, which are waiting for disk space, are applied. A view serves
-/// one transaction. That transaction compares the root, which also validates the pending writes that were read.
+/// The records as they will be once the `PendingWrites`, which are waiting for disk space, are applied.
+///
+/// A view serves one transaction. That transaction commits only if the database's root record is unchanged. The root
+/// record holds the `WriteSetMarker`, so the same check validates the pending writes that were read.
 final class PendingView: RecordSource {
     private let pending: PendingWrites
     private let base: any RecordSource

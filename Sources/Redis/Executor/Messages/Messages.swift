@@ -40,8 +40,9 @@ struct Poll: Sendable {
     var receivedEventCount: UInt64
     /// The `host:port` at which clients reach the listener.
     var address: String
-    /// The end of the previous leadership, copied from that leader's last `PollReply`. Setting this field requests all
-    /// keyspace events since then. The listener repeats the field until it has reported its subscriptions.
+    /// Identifies the previous leadership, and is copied from its leader's last `PollReply`. Setting this field
+    /// requests all keyspace events since that leadership ended. The listener repeats the field until it has reported
+    /// its subscriptions.
     var resumesAfter: EndedLeadership?
 }
 
@@ -114,8 +115,8 @@ struct PollReply: Sendable {
     var listeners: [ListenerAddress]
     /// Whether the session begins with all keyspace events after the poll's `resumesAfter`.
     var isResumed = false
-    /// The end of the leadership. It is set only in the leader's last reply, and only if the listener has then received
-    /// all events of its session.
+    /// Identifies the leadership that is ending. It is set only in the leader's last reply, and only if the listener
+    /// has then received all events of its session.
     var leadershipEnd: EndedLeadership?
 }
 
