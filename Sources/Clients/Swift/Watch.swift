@@ -46,9 +46,10 @@ public struct Change: Hashable, Sendable {
 }
 
 extension StoreClient {
-    /// Streams every change to keys that begin with `prefix`, from the first reset or an earlier watch's position.
+    /// Streams every change to keys that begin with `prefix`. The stream starts with a `.reset` event, or continues
+    /// from an earlier watch's position.
     ///
-    /// The watch connects when iteration begins. Wait for the reset before making a write that it must report.
+    /// The watch connects when iteration begins. Wait for the reset before making a write that the watch must report.
     ///
     ///     for try await event in store.watch("jobs/") { ... }
     ///

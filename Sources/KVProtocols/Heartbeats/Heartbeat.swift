@@ -135,7 +135,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var bytesForMoves: UInt64?
     /// Storage latencies over about the last minute, updated every few seconds.
     package var latency: LatencyReport?
-    /// The series of failed requests. Absent unless requests have failed in the last few seconds.
+    /// The node's failed requests, grouped into series by cause. Absent unless requests have failed in the last few
+    /// seconds.
     package var failures: [FailedRequests]?
     /// The partitions in which this node follows a leader whose heartbeats the controller is missing
     /// (`HeartbeatReply.silent`).

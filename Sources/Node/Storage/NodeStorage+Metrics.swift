@@ -28,10 +28,12 @@ extension NodeStorage {
     /// old directory.
     public var isCorrupt: Bool { degradations.flushErrorCode == .damaged }
 
-    /// Whether clients' values should wait for a flush, because the disk may not have space for more unflushed writes.
+    /// Whether clients' writes, other than deletes, should wait for a flush, because the disk may not have space for
+    /// more unflushed writes.
     package var isOverUnflushedLimit: Bool { exceedsUnflushedLimit(times: 1) }
 
-    /// Whether peers' values should wait for a flush. Like `isOverUnflushedLimit`, but at twice the limit.
+    /// Whether peers' writes, other than deletes, should wait for a flush. Like `isOverUnflushedLimit`, but at twice
+    /// the limit.
     package var isFarOverUnflushedLimit: Bool { exceedsUnflushedLimit(times: 2) }
 
     private func exceedsUnflushedLimit(times factor: Int) -> Bool {
@@ -105,7 +107,7 @@ extension NodeStorage {
         degradations.recordOversizedWrite(of: bytes, nowMilliseconds: nowMilliseconds)
     }
 
-    /// Whether peers' values should wait, because the rest of the ballast is reserved for deletes.
+    /// Whether peers' writes, other than deletes, should wait, because the rest of the ballast is reserved for deletes.
     public var acceptsDeletesOnly: Bool { directory.ballast.isHalfUsed }
 
     /// Whether the journal is waiting for a full or read-only disk to accept writes again.

@@ -19,7 +19,8 @@ struct RolloutCheck {
     private let targetReplicaCount: Int
 
     /// The rollout status for the heartbeat's reply. `nil` unless the node has requested the status, or is being
-    /// removed. A node that is being removed must stop accepting clients, because it is about to be rejected.
+    /// removed. A node that is being removed must stop accepting clients, because the controller is about to reject
+    /// that node.
     static func status(for heartbeat: Heartbeat, _ view: ClusterView) -> Rollout.Status? {
         if view.state.node(named: heartbeat.name)?.isRemoving == true {
             return Rollout.Status(obstacle: "this node is being removed")

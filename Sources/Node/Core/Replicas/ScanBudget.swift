@@ -7,8 +7,8 @@ final class ScanBudget {
     private static let shareDivisor: UInt64 = 4
     private static let burstNanoseconds: UInt64 = 100_000_000
     private static let maximumDebtNanoseconds: UInt64 = 2_000_000_000
-    /// The time for deferrable work in one turn, in nanoseconds. It is short enough for heartbeats even if the node
-    /// gets only a fraction of a CPU.
+    /// The time for deferrable work in one turn of the core's loop, in nanoseconds. It is short enough not to hold up
+    /// heartbeats, even if the node gets only a fraction of a CPU.
     private static let turnSlice: UInt64 = 25_000_000
 
     private let clock: NodeClock

@@ -71,8 +71,8 @@ struct BackupScan: Sendable {
     mutating func preserveOldRecord(
         _ key: Key, _ storedVersion: Found<Version>, before version: Version, store: some ReplicaStore
     ) {
-        // A write whose version is within the cut completes a transaction or repairs a record, and the scan reads the
-        // new record later.
+        // If the cut includes the new version, the write completes a transaction or repairs a record. The old record is
+        // then not needed, because the scan reads the new record later.
         guard failure == nil, !hasReachedEnd, isAheadOfScan(key), key.bytes.starts(with: prefix), !cut.includes(version)
         else {
             return
@@ -95,7 +95,8 @@ struct BackupScan: Sendable {
     ) -> BackupReply {
         if let failure { return BackupReply(failure) }
         let offset = request.cursor?.offset ?? 0
-        // A delayed duplicate request also fails this check, so only the request fails, and the scan continues.
+        // Fail only this request and keep the scan, because a delayed duplicate of an earlier request also fails this
+        // check.
         guard queue.seek(to: offset, acknowledged: request.acknowledged) else { return BackupReply(.lost) }
         let (before, rangesBefore) = (position, rangeCountAtLastWait)
         if offset == queue.firstUnsentOffset, oldestUncommitted.map(cut.includes) != true {

@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// A leader's transactions (rule 12): those in progress, and those left by earlier leaders.
+/// A leader's transactions: those in progress, and those left by earlier leaders. See rule 12 in
+/// docs/maintainers/protocol.md. `Register` is the type of a transaction record.
 struct Transactions: Sendable {
     /// A transaction whose writes are not all chosen.
     struct OpenTransaction: Sendable {

@@ -4,8 +4,8 @@ import KVProtocols
 /// request, and dropped when the requests stop.
 ///
 /// Proposals are reported in sequence order, regardless of the order in which they were chosen, so a single version
-/// identifies a watcher's position. The log is bounded; older changes are recovered from the node's recent changes
-/// (`Leadership.extendLog`).
+/// identifies a watcher's position. The log is bounded. If a watcher needs older changes, `Leadership.extendLog` looks
+/// for them in the replica's `RecentChanges`.
 struct ChangeLog: Sendable {
     static let maximumEntries = 1_024
     /// The limit for the total size of keys and values. The newest entry is kept regardless of its size.
@@ -68,8 +68,8 @@ struct ChangeLog: Sendable {
     /// request only.
     mutating func endLaterLeaderCheck(of version: Version) { unverifiedVersions[version] = nil }
 
-    /// Appends the proposal `nextSequence`, which has been chosen. `change` is `nil` for a renewal that left the value
-    /// unchanged, or if the proposal's record was already reported or replaced.
+    /// Appends the proposal `nextSequence`, which has been chosen. `change` is `nil` if the write only renewed the
+    /// key's expiry time, or if the proposal's record was already reported or replaced.
     mutating func appendChosen(_ change: ChosenChange?) {
         nextSequence += 1
         // Writes to probe keys are left out, because their large values would displace the changes that watchers still

@@ -40,8 +40,8 @@ package struct CensusStep {
     static func isRequested(_ context: CommandContext) -> Bool { context.resumePosition?.first == 0 }
 
     init(_ context: CommandContext) throws {
-        // Scans wait for a barrier, which shows that a new leader's replica has every committed key. A scan before that
-        // barrier has completed would make all other commands wait for it too.
+        // `allowsBlindWrites` is set once a barrier operation has shown that a new leader's replica has every committed
+        // key. A scan that started earlier would wait for that barrier, and would make all other commands wait too.
         guard context.keyspace.allowsBlindWrites else { throw CommandError("the leader is not ready to count keys") }
         let position: Bytes = context.resumePosition ?? []
         var database: Int = Int(position.dropFirst().first ?? 0)

@@ -17,8 +17,8 @@ package struct ExpiryEvents {
     }
 
     /// Returns the event for an expired record; `nil` for an internal record, and for a key of a flushed database.
-    /// - Parameter value: a prefix of the record's value. If the stored key is truncated, this prefix contains the full
-    ///   key.
+    /// - Parameter value: the first bytes of the record's value. If the stored key is truncated, these bytes contain
+    ///   the full key.
     package func event(for storedKey: Key, value: Bytes) -> Publication? {
         guard let database = databasePrefixes.firstIndex(where: storedKey.hasPrefix),
             let key = KeyLayout.unescaped(storedKey.bytes[databasePrefixes[database].count...])

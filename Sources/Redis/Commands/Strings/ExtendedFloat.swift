@@ -22,7 +22,8 @@ struct ExtendedFloat {
     static func + (left: ExtendedFloat, right: ExtendedFloat) -> ExtendedFloat {
         let isLeftLarger = (left.exponent, left.significand) >= (right.exponent, right.significand)
         let (large, small) = isLeftLarger ? (left, right) : (right, left)
-        // If the exponents differ by more, `small` is less than a quarter of a unit in the last place of `large`.
+        // If the exponents differ by more than 66, `small` is less than a quarter of a unit in the last place of
+        // `large`.
         guard large.exponent - small.exponent <= 66 else { return large }
         var sum = BigNatural(large.significand)
         sum.shiftLeft(large.exponent - small.exponent)

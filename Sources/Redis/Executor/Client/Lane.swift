@@ -12,7 +12,8 @@ final class Lane {
         let sentAt: UInt64
         var mode: Batch.Mode
         /// The number of attempts that timed out. Each of them increases the next attempt's timeout. Other failures do
-        /// not, because a lost response stalls the lane for the whole timeout.
+        /// not increase it, because a long timeout is costly: a lost response stalls the lane until the timeout
+        /// expires.
         var timeoutCount: UInt64 = 0
         /// Whether an attempt has been sent and awaits its reply.
         var isOutstanding = false
@@ -183,8 +184,8 @@ final class Lane {
             if attempt.hasLostLeader { recordLeaderLoss(current.submissions) }
             resendAfterUnknownOutcome(current)
         case .rejected(.full) where current.mayBeApplied:
-            // The leader runs each resend before rejecting it. To a probe, that looks like progress, but it must not
-            // extend the deadline.
+            // The leader runs each resent batch before rejecting it. To the probes of `LeaderProgress`, that looks like
+            // progress, but it must not extend the deadline.
             let isOverdue: Bool = current.submissions.allSatisfy { messageSender.host.now >= $0.finalDeadline }
             if isOverdue { abandon(current) } else { resendAfterUnknownOutcome(current, after: Self.fullDiskDelay) }
         case .rejected where current.mayBeApplied, .unsupported where current.mayBeApplied:
@@ -210,7 +211,8 @@ final class Lane {
     private func recordLeaderLoss(_ submissions: [Submission]) {
         let wasCommitting: Bool = progress.committingAt.map { $0 > attempt.startedAt } ?? false
         for submission in submissions {
-            // From this cluster level on, the next leader limits the memory of the resent request.
+            // From the level `memoryLimitedResends` on, the next leader limits the memory of a resent request. If the
+            // submission has only simple commands, its size then explains why the leader seemed stuck.
             let isDelayExplainedBySize: Bool =
                 messageSender.host.clusterLevel >= ClusterLevel.memoryLimitedResends && submission.hasOnlySimpleCommands
             submission.noteLostLeader(

@@ -1,7 +1,8 @@
 import KVOperations
 
-/// Rejects the listeners' polls that cannot be served in time because the worker thread owns the sessions. A listener
-/// whose poll timed out would consider the leader down, and report that to its Sentinel clients.
+/// Tracks the listeners' polls for events, and rejects those that are not served in time. A poll has to wait while a
+/// job on the worker thread owns the listeners' sessions. A listener whose poll timed out would consider the leader
+/// down, and report that to its Sentinel clients.
 struct OpenPolls {
     private final class Poll {
         let sender: UInt64
