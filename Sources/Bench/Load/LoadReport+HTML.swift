@@ -53,7 +53,7 @@ extension LoadReport {
     }
 
     private static func powerOfTen(_ exponent: Double) -> Double {
-        // A precision of a tenth of a decade is enough.
+        // Rounds the exponent to a multiple of 0.1, which is precise enough. The factor below is 10^0.1.
         var value = 1.0
         for _ in 0..<Int((abs(exponent) * 10).rounded()) { value *= 1.258_925_411_794_167_2 }
         return exponent < 0 ? 1 / value : value

@@ -1,6 +1,6 @@
 package import NIOHTTP1
 
-/// An HTTP response. The server that sent it might not belong to the store.
+/// An HTTP response. It may come from an unrelated server instead of from the cluster.
 package struct ServerResponse: Sendable {
     package var status: Int
     package var body: [UInt8]

@@ -29,7 +29,7 @@ public struct FailureDetector: Sendable {
 
     public enum Condition: Hashable, Sendable {
         case up
-        /// The node has missed heartbeats, but still counts as up.
+        /// The node has missed heartbeats, but still counts as live.
         case suspect
         /// The node has sent no heartbeat for too long, or cannot make writes durable.
         case down

@@ -1,7 +1,8 @@
 /// The maximum sizes of values that clients may write over HTTP, in bytes.
 ///
 /// Redis listeners can have a higher limit than HTTP. A restore or import writes Redis records over HTTP, possibly
-/// through a node without a listener, so the higher limit applies to every key that has the form of a Redis record.
+/// through a node that has no Redis listener, so the higher limit applies to every key that has the form of a Redis
+/// record.
 package struct ValueLimits: Hashable, Sendable {
     package static let defaults: ValueLimits = ValueLimits(ordinary: 1 << 20, redis: 8 << 20)
 
@@ -25,6 +26,7 @@ package struct ValueLimits: Hashable, Sendable {
     }
 
     /// Whether the key starts with `{NAME}SPACE/` or `{NAME}!`, the key layouts in docs/maintainers/redis-internals.md.
+    /// `SPACE` stands for the ID of a key space: 0 to 15, or 16 hexadecimal digits.
     private static func isRedisRecord(_ key: [UInt8]) -> Bool {
         let name: ArraySlice<UInt8> = key.dropFirst().prefix {
             $0 &- 0x30 < 10 || $0 &- 0x61 < 26 || $0 == UInt8(ascii: "_") || $0 == UInt8(ascii: "-")

@@ -31,8 +31,8 @@ package struct AuditRecord: Hashable, Sendable, Codable {
         case unknown
     }
 
-    /// Whether applications and scripts may perform the action arbitrarily often. Records of such actions never evict
-    /// other records.
+    /// Whether applications and scripts may perform the action arbitrarily often. The audit records of routine actions
+    /// never evict those of other actions.
     package static func isRoutine(_ action: String) -> Bool {
         ["keys.delete_prefix", "redis.flushall", "redis.flushdb"].contains(action) || action.hasPrefix("snapshot.")
     }

@@ -2,7 +2,8 @@ internal import NIOCore
 internal import NIOHTTP1
 
 /// Ends an event stream as soon as its client disconnects. Otherwise the stream would count against the stream limit
-/// for seconds, until a heartbeat fails, and short watches such as those of lock waiters would exhaust that limit.
+/// for seconds, until sending its next heartbeat fails, and short watches such as those of lock waiters would exhaust
+/// that limit.
 final class AbandonedStreamHandler: ChannelDuplexHandler {
     typealias InboundIn = NIOAny
     typealias OutboundIn = HTTPServerResponsePart

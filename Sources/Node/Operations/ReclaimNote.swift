@@ -1,11 +1,12 @@
 import KVProtocols
 
-/// A small record in which an application lists the records that it has yet to delete. A node with a full disk accepts
-/// such a note as it accepts a delete, because without the note the space could not be freed after a failover. A note's
-/// key consists of a hash tag and a name that starts with `!r`.
+/// A small record in which an application that runs on the node, such as Redis, lists the records that it has yet to
+/// delete. A node with a full disk accepts such a note as it accepts a delete, because without the note the space could
+/// not be freed after a failover. A note's key consists of a hash tag and a name that starts with `!r`.
 public enum ReclaimNote {
     private static let maximumBytes: Int = 1 << 10
-    /// The size limit of the note named `!root`, which can have one bit for each write of the largest request.
+    /// The size limit of the note named `!root`. It is higher, because this note can hold a bitmap with one bit for
+    /// each write of the largest request.
     private static let maximumRootBytes: Int = 64 << 10
     private static let maximumPauseMarkerBytes: Int = 64
 

@@ -8,7 +8,8 @@ public protocol ReplicaStore {
     var state: PartitionState { get }
     /// Whether the last saved state is on disk. A promise may be reported to a candidate or leader only then.
     var isStateDurable: Bool { get }
-    /// An upper bound for every version that any process has put into this store, even if its record is gone.
+    /// An upper bound for every version that was ever put into this store, including before a restart, even if the
+    /// version's record is gone.
     var newest: Version { get }
     /// The digest of all records put and not purged, whether or not the backend still has them.
     var digest: PartitionDigest { get }
@@ -60,8 +61,8 @@ public protocol ReplicaStore {
     /// report the store as unreadable.
     var isPrefetching: Bool { get }
 
-    /// The value with which a leader overwrites an uncommitted record, its own or another member's, of a key that has
-    /// no chosen record. With `nil`, the leader writes a tombstone.
+    /// The value that a leader writes to mark a key as absent, when the key has no chosen record but some member,
+    /// possibly the leader itself, has an uncommitted one. With `nil`, the leader writes a tombstone.
     var valueOfAbsentKey: [UInt8]? { get }
 
     /// Whether background scans, which no request waits for, may run now.
@@ -71,7 +72,8 @@ public protocol ReplicaStore {
     /// a later tick or resend resumes the work.
     var hasTimeInTurn: Bool { get }
 
-    /// Whether a full disk can make this many more bytes durable and still store deletes. The default is `true`.
+    /// Whether the disk, although it counts as full, can make this many more bytes durable and still store deletes. The
+    /// default is `true`.
     func canStoreOnFullDisk(bytes: Int) -> Bool
     /// Whether the disk may not have space for the unflushed writes, so that further values should wait.
     var awaitsFlush: Bool { get }

@@ -11,8 +11,8 @@ extension NodeStorage {
             durable = position
             journal.updatePacing()
             startPendingJob()
-            // A flush that is blocked by a full disk can take in later deletes only while all entries are durable.
-            // During a stream of deletes, this may be the only such moment.
+            // A flush that is blocked by a full disk can be merged with later deletes only while all journal entries
+            // are durable (see `mergeBlockedFlush`). During a stream of deletes, this may be the only such moment.
             if degradations.flushErrorCode != nil { startFlushIfDue() }
         case .flushed(let position):
             finishFlush(at: position)
@@ -59,9 +59,10 @@ extension NodeStorage {
     /// Starts a flush if the flusher is idle, and either the oldest change has waited long enough or there are many
     /// changes.
     ///
-    /// The flusher pauses for a multiple of its working time, between batches and afterwards (`FlushPacing`). A slow
-    /// backend therefore gets more changes at a time, which share pages and replace earlier changes of the same key.
-    /// The pauses also leave most of the time to the journal and to clients.
+    /// The flusher pauses for a multiple of its working time, between batches and after the flush (`FlushPacing`). A
+    /// slow backend therefore gets more changes at a time. That saves work, because changes share the backend's disk
+    /// pages, and a later change of a key replaces an earlier one. The pauses also leave most of the time to the
+    /// journal and to clients.
     func startFlushIfDue() {
         guard failure == nil, !isStopped else { return }
         let hasMergedBlockedFlush = mergeBlockedFlush()

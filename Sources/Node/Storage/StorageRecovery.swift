@@ -19,8 +19,8 @@ struct StorageRecovery {
     private(set) var appliedPosition: UInt64?
     /// The partitions whose digests are recomputed from their records after the replay.
     private var partitionsWithStaleDigest: Set<Int> = []
-    /// For each partition, the amount to add to the total of the replayed digest to get the total that the digest
-    /// should have; `nil` if the amount is unknown.
+    /// For each partition, the digest's correct `bucketSum` minus the `bucketSum` that the replay produces; `nil` if
+    /// the difference is unknown.
     private var digestCorrections: [UInt64?]
     private var manifest: StorageManifest?
     /// The partitions whose state differs from the manifest.
@@ -121,9 +121,9 @@ struct StorageRecovery {
         }
     }
 
-    /// Recomputes a partition's digest from its records, and adopts the result if it has the expected total. Otherwise
-    /// records were lost or reverted, and the partition gets a digest that disagrees with its records, so that the loss
-    /// remains detectable.
+    /// Recomputes a partition's digest from its records, and adopts the result if it has the expected `bucketSum`, or
+    /// if that sum is unknown. Otherwise records were lost or reverted, and the partition gets a digest that disagrees
+    /// with its records, so that the loss remains detectable.
     private mutating func recomputeAndCheckDigest(of partition: Int) throws(StorageError) {
         let replayed = view.digests[partition]
         try view.recomputeDigest(of: PartitionID(UInt16(partition)))
@@ -158,7 +158,7 @@ struct StorageRecovery {
         try loadRegister(partition)
         do {
             guard let bytes = try view.backend.metadata(scope, StorageCheckpoint.digestName) else { return }
-            // If the newest version is not recorded, the promise bounds it: no record with a higher ballot can have
+            // If the highest version is not recorded, the promise bounds it: no record with a higher ballot can have
             // been stored.
             view.highestVersions[partition] =
                 bytes.withUnsafeBytes { DigestCodec.decodeHighestVersion($0) }

@@ -11,10 +11,11 @@ internal import Synchronization
 final class PeerOutbox: Sendable {
     /// The size in bytes from which a message is treated as large.
     static let largeMessageThreshold = PeerCodec.targetFrameLength
-    /// The size in bytes from which a response to a candidate is treated as large. It is lower than
+    /// The size in bytes from which a response to an election candidate is treated as large. It is lower than
     /// `largeMessageThreshold`, because duplicates of these responses would saturate a slow link.
     private static let largeElectionResponseThreshold: Int = 16 << 10
-    /// How much data may be queued ahead of an urgent message. Sending it takes a tenth of a second at 10 Mbit/s.
+    /// How much data may be queued ahead of an urgent message, such as a heartbeat. Sending that much data takes a
+    /// tenth of a second at 10 Mbit/s.
     private static let maximumReadyBytes: Int = 128 << 10
     private static let backlogBatchBytes: Int = 64 << 10
 
@@ -133,7 +134,8 @@ final class PeerOutbox: Sendable {
     /// Removes the large message that was taken and has been sent.
     func releaseLarge() { state.locked { $0.largeQueue.markSent() } }
 
-    /// Ages the list of sent large messages. Call it about every 50 ms.
+    /// Gradually forgets which large messages were sent, so that they are no longer skipped as duplicates. Call it
+    /// about every 50 ms.
     func tick() { state.locked { $0.largeQueue.tick() } }
 
     func open() {

@@ -16,7 +16,8 @@ struct RetireController: AsyncParsableCommand {
     @OptionGroup var target: TargetOptions
 
     func run() async throws {
-        // Ignoring these options could retire the controller of a different cluster than the user intended.
+        // Reject these options, because ignoring them could retire the controller of a different cluster than the user
+        // intended.
         guard parent.server.configuration.config == nil, parent.listen == nil, parent.data == nil else {
             throw ValidationError(
                 "--config, --listen and --data-dir do not apply; select the cluster with --url or KV_URL")

@@ -64,7 +64,7 @@ package struct Advice {
             "To bring back \(node.name) as a new member, stop it if it runs, and do not start it before these steps. "
             + "Its data is moved aside, not deleted" + Self.requiredReleaseNote(for: node)
         // The commands name other nodes in `--url`, because the operator may have read this advice from the control
-        // port of the node that they must now stop.
+        // port of the node that this step stops.
         let target: [String] = view.settings.mode == .separate ? [] : ["--url", controlURLs(excluding: node)]
         let commands: [Command] =
             view.joinedByInvitation(node)
@@ -206,8 +206,8 @@ package struct Advice {
         return [new, existing]
     }
 
-    /// The step for a wiped node that is contacted only by the node `name`, which was added with `kv node --join`. The
-    /// operator confirms that `name` is a member.
+    /// The step for a wiped node that is contacted only by the node `name`. That other node was added with
+    /// `kv node --join`, and the operator has to confirm that it is a member.
     package static func trustMemberStep(_ name: String, at address: String, _ settings: ControllerSettings)
         -> AdviceDocument
     {

@@ -94,9 +94,9 @@ struct RecoveryDrafter {
         return witness
     }
 
-    /// Whether the node reports that an earlier recovery has dropped it, and the report is credible. The node must be
-    /// in the map, and so must the member that reported the recovery (the witness), if any, because a node that is not
-    /// in the map is outdated.
+    /// Whether the node reports that an earlier recovery has dropped it, and the report is credible. The report is
+    /// credible if the node is in the map, and so is its witness (the member that told it about the recovery), if it
+    /// has one. What a node outside the map knows is outdated.
     private static func isLeftBehind(_ heartbeat: Heartbeat, _ map: ClusterMap) -> Bool {
         guard let evidence = heartbeat.leftBehind, map.node(heartbeat.node) != nil else { return false }
         return evidence.witness.map { map.node($0) != nil } ?? true
@@ -180,9 +180,10 @@ struct RecoveryDrafter {
         }
     }
 
-    /// Infers the policy that an operator set with `kv policy`, in case the controller's own record of it is lost.
-    /// Without that command, the map would have the policy of the configuration file. The inference does not hold below
-    /// cluster version 6, where the map has the policy with which the cluster was created.
+    /// Infers the policy that an operator set with `kv policy`, in case the controller's own record of it is lost. If
+    /// the map's policy differs from that of the configuration file, it must have been set with that command. This
+    /// inference does not hold below cluster version 6, where the map has the policy with which the cluster was
+    /// created.
     private func inferredPolicy(in map: ClusterMap) -> ReplicationPolicy? {
         map.level >= ClusterLevel.quorums && map.policy != view.settings.policy ? map.policy : nil
     }

@@ -1,10 +1,10 @@
 import KVReplication
 
-/// Lets the writes of a committed transaction share the journal's next sync, instead of triggering a sync of their own.
-/// The writes are already durable in the transaction record. The delay affects only timing: `DurabilityGate` still
+/// Lets the writes of a committed transaction share the journal's next disk sync, instead of triggering a sync of their
+/// own. The writes are already durable in the transaction record. The delay affects only timing: `DurabilityGate` still
 /// holds the acknowledgements of these writes until the sync.
 struct SyncDelay {
-    /// The maximum delay, in milliseconds. The first turn after this time starts the sync.
+    /// The maximum delay, in milliseconds. The event loop's first turn after this time starts the sync.
     private static let maximumMilliseconds: UInt64 = 4
 
     /// The journal position up to which a sync has been requested.

@@ -4,8 +4,8 @@ import KVStorage
 
 /// One partition of the node's storage, as seen by its state machine.
 struct PartitionStore: ReplicaStore {
-    /// The length of the prefetcher's scan queue at which deferrable scans must wait. The limit exists because they
-    /// share the queue with scans that requests are waiting for.
+    /// The length of the prefetcher's scan queue at which background scans must wait. The limit exists because
+    /// background scans share the queue with scans that requests are waiting for.
     private static let maximumDeferrableScans = 256
 
     let partition: PartitionID
@@ -70,7 +70,7 @@ struct PartitionStore: ReplicaStore {
     }
 
     func version(of key: Key) -> Found<Version> {
-        // The corruption may be in the record's header.
+        // Do not trust the stored version of a corrupt record, because the corruption may be in the record's header.
         if corruptKeys.contains(key) { return .corrupt }
         do {
             return try storage.version(partition, key).map { .found($0) } ?? .absent
@@ -166,7 +166,7 @@ struct PartitionStore: ReplicaStore {
     var awaitsFlush: Bool { storage.isFarOverUnflushedLimit }
 
     func canStoreOnFullDisk(bytes: Int) -> Bool {
-        // The ballast, which is disk space reserved for a full disk, covers small writes.
+        // The ballast, which is disk space held in reserve until the disk becomes full, covers small writes.
         bytes <= storage.reserveUnit / 4
             || bytes + storage.unappliedWrites.bytes { other, _ in other != partition }
                 <= storage.freeSpace?.journalBytesForValues ?? 0

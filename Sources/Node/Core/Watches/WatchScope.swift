@@ -26,8 +26,8 @@ extension WatchScope {
     ///
     /// While there are fewer than `exactFeeds` feeds, the result is this scope. Beyond that, the result may be a
     /// shorter prefix that several watchers share, so that a node has about `2 * exactFeeds` feeds at most. A wider
-    /// feed also receives changes that no watcher needs, so the prefix is kept as long as the prefixes of the existing
-    /// feeds allow.
+    /// feed also receives changes that no watcher needs, so the result has the longest prefix that the prefixes of the
+    /// existing feeds allow.
     func feedScope(among feeds: some Collection<WatchScope>, exactFeeds: Int) -> WatchScope {
         guard feeds.count >= exactFeeds else { return self }
         var commonPrefixLengths: [Int] = []

@@ -103,7 +103,7 @@ public struct StorageConversion {
     }
 
     /// Copies and verifies the data. Returns with the new directory's lock held, so that no other process can use that
-    /// directory before its marker is written.
+    /// directory before `switchToTarget` has marked it as a data directory.
     private func convert(
         _ old: any StorageBackend, _ directory: DataDirectory,
         _ nodeNames: (any StorageBackend) throws(StorageError) -> [String], _ report: @escaping (Progress) -> Void

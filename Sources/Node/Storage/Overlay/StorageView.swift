@@ -19,8 +19,8 @@ final class StorageView {
     private var registers: [Int: Register] = [:]
     /// Partitions whose transaction record could not be read when the data directory was opened.
     var partitionsWithCorruptRegister: Set<Int> = []
-    /// For each partition, the maximum number of parts that its transaction record has in the backend; see
-    /// `BackendRegister`.
+    /// For each partition, an upper bound on the number of parts into which its transaction record is split in the
+    /// backend; see `BackendRegister`.
     var registerPartCounts: [Int: Int] = [:]
     var digests: [PartitionDigest]
     /// For each partition, the highest version that was ever stored in it.

@@ -5,7 +5,8 @@ import KVRedisCommands
 /// A `RecordSource` that aborts a job on the worker thread once the job is cancelled or times out, even if the job
 /// reads no further records.
 final class CancellableSource: RecordSource {
-    /// How many milliseconds a read-only token's request may delay writes, which time out after 1.5 s by default.
+    /// How many milliseconds a request from a read-only token may run. The limit exists because the request delays
+    /// writes, and those time out after 1.5 s by default.
     static let readOnlyTimeout: UInt64 = 1_000
 
     private let source: LeaderSource

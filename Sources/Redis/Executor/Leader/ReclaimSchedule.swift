@@ -1,7 +1,8 @@
 import KVOperations
 import KVRedisCommands
 
-/// Paces the reclaimer, whose steps delay clients. Times are in milliseconds.
+/// Paces the `Reclaimer`, which deletes garbage records in steps, because each step delays clients. Times are in
+/// milliseconds.
 struct ReclaimSchedule {
     /// The interval between scans of the task queue while no task is expected. It is long, because even an empty scan
     /// sorts the partition's unflushed writes, and such a scan finds only the tasks that a restore has written.
@@ -29,8 +30,8 @@ struct ReclaimSchedule {
 
     /// Notes the tasks that a transaction may have written.
     mutating func noteTasks(of keyspace: Keyspace, after outcome: Outcome, now: UInt64, wallMilliseconds: UInt64) {
-        // Accept the garbage only on success. After an unknown outcome, the collection may still exist and may be
-        // renamed later, so its pages must stay.
+        // Pass the deleted collections to the reclaimer only if the transaction succeeded. After an unknown outcome, a
+        // collection may still exist and may be renamed later, so its pages must stay.
         if case .transacted(true, _) = outcome { reclaimer.unrecordedGarbage.add(keyspace.unrecordedGarbage) }
         guard let due = keyspace.earliestTaskDueAt else { return }
         newTaskDueAt = min(

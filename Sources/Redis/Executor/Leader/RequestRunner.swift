@@ -3,7 +3,8 @@ import KVProtocols
 package import KVRedisCommands
 
 extension ClusterLevel {
-    /// The first level at which listeners understand `Response.flushed`.
+    /// The first level at which Redis listeners understand `Response.flushed`, which reports that a script has run
+    /// FLUSHALL or FLUSHDB.
     fileprivate static let scriptFlushes: Int = 9
 }
 
@@ -12,8 +13,8 @@ struct RequestRunner {
     /// The divisor of the memory budget for a resent request that was in flight when a leader failed. That leader may
     /// have run out of memory.
     private static let resendMemoryDivisor: Int = 8
-    /// Such a request gets this multiple of its own size as additional memory, which covers a record for each of its
-    /// keys.
+    /// A resent request with a reduced memory budget (see `resendMemoryDivisor`) gets this multiple of its own size as
+    /// additional memory, which covers a record for each of its keys.
     private static let resendSizeFactor: Int = 6
     private static let prefetchBatchSize: Int = 256
 
@@ -27,9 +28,10 @@ struct RequestRunner {
     var vacatedTargets: [WaitList.Target] = []
     /// The index of the next request in its batch.
     var requestIndex = 0
-    /// Whether a full disk may still accept pops, trims and acknowledgements.
+    /// Whether a full disk may still accept *removals*: pops, trims and stream acknowledgements.
     var allowsRemovals = true
-    /// Whether the group commit has a pop, trim or acknowledgement that stores values on a full disk.
+    /// Whether the group commit has a removal (a pop, trim or stream acknowledgement) that stores values on a full
+    /// disk.
     private(set) var hasRemovals = false
 
     init(keyspace: Keyspace, environment: Environment, now: UInt64) {

@@ -23,7 +23,8 @@ final class RestoreWriter {
 
     /// Writes a batch of snapshot records with one request per key, because transactions have lower limits, and older
     /// clusters do not support them.
-    /// - Parameter redis: `nil` while a pipe is streamed. Streaming ends at the first Redis record.
+    /// - Parameter redis: `nil` while records are written as they arrive from a pipe. That phase of the restore ends at
+    ///   the first Redis record.
     func write(_ frame: [SnapshotRecord], redis: RedisRestore?) async throws {
         let now: UInt64 = WallClock.milliseconds()
         var (entries, deduplicationEntries): ([ImportEntry], [ImportEntry]) = ([], [])
@@ -37,7 +38,8 @@ final class RestoreWriter {
             } else if record?.role == .deduplication {
                 deduplicationEntries.append(entry)
             } else if let record, record.role == .root, redis?.pausedDatabases.contains(record.database) == true {
-                // Writing the root would end the database's pause, so `RedisRestore.resumeAll` writes it at the end.
+                // Writing the Redis database's root record would end the pause of that database, so
+                // `RedisRestore.resumeAll` writes it at the end.
                 counts.written += 1
                 survey.index.remove(entry.key)
             } else {

@@ -31,7 +31,8 @@ struct GroupRead {
                 if let lastSeenID { try redeliverPendingEntries(after: lastSeenID, group, consumer) } else {
                     try deliverNewEntries(group, to: consumer)
                 }
-            // Only a blocked client's retry has a ticket. It counts as an attempt only if it gets entries.
+            // `context.ticket` is set only when a blocked client retries. Such a retry is recorded as an attempt only
+            // if it gets entries.
             if context.ticket == nil || !entries.isEmpty {
                 let isActive: Bool = lastSeenID == nil && !entries.isEmpty && options.needsAcknowledgement
                 try group.recordAttempt(of: consumer, isActive: isActive, now: context.now)

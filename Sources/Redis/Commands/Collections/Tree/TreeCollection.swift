@@ -14,8 +14,8 @@ final class TreeCollection {
     private(set) var roots: [TreeNode] = []
     private var entry: Entry
     private let database: Int
-    /// The IDs of trees that `removeAll` discarded, other than the tree of the stored entry. `save` schedules the tasks
-    /// that reclaim their pages.
+    /// The IDs of trees that `removeAll` discarded. `save` schedules the tasks that reclaim their pages. The tree of
+    /// the stored entry is not listed, because replacing that entry already reclaims its pages.
     private var discardedTreeIDs: [UInt64] = []
 
     /// Opens an existing collection. Returns `nil` if the key does not exist.
