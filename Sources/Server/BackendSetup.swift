@@ -37,7 +37,7 @@ struct BackendSetup: Sendable {
     ///   either backend is not durable.
     /// - Throws: `.invalid` or `.unsupported` if the configured backend or its options are unusable; `.damaged` or
     ///   `.foreign` for an unreadable marker.
-    func previousBackend() throws(StorageError) -> Selection? {
+    func backendToConvert() throws(StorageError) -> Selection? {
         guard let previous = try storedBackendIfDifferent(), try isDurable(configuredSelection()) else { return nil }
         do throws(StorageError) {
             return try isDurable(previous) ? previous : nil
@@ -102,7 +102,7 @@ struct BackendSetup: Sendable {
     }
 
     /// Opens the backend that holds the data. See `BackendOpening` for retries and errors.
-    /// - Parameter previous: the result of `previousBackend`.
+    /// - Parameter previous: the result of `backendToConvert`.
     /// - Returns: a changer that owns the open backend. It has not started a conversion yet.
     func open(
         in directory: DataDirectory, previous: Selection?, reserveBytes: Int = 0, isController: Bool = false,
@@ -125,7 +125,7 @@ struct BackendSetup: Sendable {
         } catch {
             logger.warning("failed to remove the leftovers of a backend change", metadata: ["error": "\(error)"])
         }
-        let current = makeBackendChoice(previous ?? configuredBackend, directory)
+        let current = makeBackendSpec(previous ?? configuredBackend, directory)
         let backend = try await BackendOpening.open(in: directory, logger: logger, with: current.open)
         do throws(StorageError) {
             let hasRunBefore: Bool = isController ? !directory.isNew : try directory.hasJournal()
@@ -144,7 +144,7 @@ struct BackendSetup: Sendable {
                 metadata: ["error": "\(error)"])
         }
         return BackendChanger(
-            backend, as: current, changingTo: previous.map { _ in makeBackendChoice(configuredBackend, directory) },
+            backend, as: current, changingTo: previous.map { _ in makeBackendSpec(configuredBackend, directory) },
             in: directory,
             settings: settings)
     }
@@ -201,7 +201,7 @@ struct BackendSetup: Sendable {
     }
 
     /// Describes the selected backend to `BackendChanger`: its name, its files and how to open it.
-    private func makeBackendChoice(_ selection: Selection, _ directory: DataDirectory) -> BackendChanger.BackendSpec {
+    private func makeBackendSpec(_ selection: Selection, _ directory: DataDirectory) -> BackendChanger.BackendSpec {
         let files = BackendRegistry.files(marker: selection.marker, in: factories)
         return BackendChanger.BackendSpec(type: selection.type, name: selection.name, files: files) {
             path throws(StorageError) in
@@ -221,7 +221,7 @@ struct BackendSetup: Sendable {
         // options hold the library's path.
         let hasLibrary = savedOptions.options(type: "plugin", marker: marker)[BackendFactory.libraryOption] != nil
         let type = hasLibrary ? "plugin" : BackendRegistry.type(forMarker: marker) ?? "plugin"
-        let leftover = makeBackendChoice(selection(type: type, marker: marker), directory)
+        let leftover = makeBackendSpec(selection(type: type, marker: marker), directory)
         var files = leftover.files
         if [.unknown, .everyFile].contains(files), try FolderMarker.type(of: directory.backendPath) == marker {
             // The backend does not declare its file names, so take them from the live store, which has the same type.

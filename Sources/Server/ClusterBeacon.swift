@@ -45,12 +45,12 @@ final class ClusterBeacon: ControllerLink {
                 Task { [copy] in _ = try? await link.heartbeat(copy) }
             }
         }
-        var report: Heartbeat = heartbeat
+        var annotatedHeartbeat: Heartbeat = heartbeat
         if heartbeat.mapEpoch == 0, await embeddedController()?.hasDetectedCluster == true || expectsCluster {
-            report.hasDetectedCluster = true
+            annotatedHeartbeat.hasDetectedCluster = true
         }
-        if let names = embeddedController()?.dropClaimants, !names.isEmpty { report.dropClaimants = names }
-        return try await base.heartbeat(report)
+        if let names = embeddedController()?.dropClaimants, !names.isEmpty { annotatedHeartbeat.dropClaimants = names }
+        return try await base.heartbeat(annotatedHeartbeat)
     }
 
     private func receivers(of heartbeat: Heartbeat) -> [NodeInfo] {

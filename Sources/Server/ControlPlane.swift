@@ -16,7 +16,7 @@ import Synchronization
 final class ControlPlane: Sendable {
     private let cluster: ClusterConfiguration
     private let node: NodeConfiguration
-    private let controllerDirectory: ControllerDirectory
+    private let controllerAddresses: ControllerDirectory
     private let mayCreateCluster: Bool
     private let settings: ControllerSettings
     let rolloutGate: RolloutGate
@@ -26,7 +26,7 @@ final class ControlPlane: Sendable {
     init(cluster: ClusterConfiguration, node: NodeConfiguration, hostNotes: HostNotes, host: (any NodeHost)?) throws {
         self.hostNotes = hostNotes
         var settings = ControllerSettings(cluster)
-        settings.hasNoPredecessor = host?.hasNoPredecessor ?? false
+        settings.hasNoEarlierCluster = host?.hasNoEarlierCluster ?? false
         let peers = KnownPeers(dataDirectory: node.backend.path)
         let savedAddresses = try peers.controlAddresses()
         settings.expectsCluster = peers.fileExists
@@ -39,7 +39,7 @@ final class ControlPlane: Sendable {
         let precedingNodes: [NodeConfiguration] = cluster.nodes.prefix { $0.name != node.name }
         rolloutGate = RolloutGate(
             nextNode: host == nil ? precedingNodes.last?.name : Rollout.anyNode, heartbeatInterval: cluster.heartbeat)
-        controllerDirectory = ControllerDirectory(
+        controllerAddresses = ControllerDirectory(
             localAddress: node.control?.advertise.description,
             separateControllerAddress: cluster.controller?.advertise.description,
             configuredAddresses: cluster.nodes.compactMap { $0.control?.advertise.description } + savedAddresses,
@@ -50,10 +50,10 @@ final class ControlPlane: Sendable {
     /// Creates the link that sends heartbeats to the active controller.
     /// - Parameter template: the link that is copied for each controller address.
     func makeLink(_ template: HTTPControllerLink) -> any ControllerLink {
-        let failover = FailoverControllerLink(directory: controllerDirectory) { [self] address in
+        let failover = FailoverControllerLink(directory: controllerAddresses) { [self] address in
             var link = template
             link.address = address
-            if address == controllerDirectory.localAddress { link.localController = embeddedController.locked { $0 } }
+            if address == controllerAddresses.localAddress { link.localController = embeddedController.locked { $0 } }
             return link
         }
         return ClusterBeacon(failover, expectsCluster: settings.expectsCluster) { [self] in
@@ -66,15 +66,15 @@ final class ControlPlane: Sendable {
     /// - Returns: the control port's service, if any. It must keep running until the node has transferred leadership.
     func attach(_ runningNode: Node, security: ServerSecurity, budget: ResourceBudget, logger: Logger) -> [any Service]
     {
-        controllerDirectory.attach(runningNode.systemPartition)
+        controllerAddresses.attach(runningNode.systemPartition)
         guard let port = node.control else { return [] }
         let controller = EmbeddedController(
             name: node.name, settings: settings, mayCreateCluster: mayCreateCluster,
             system: runningNode.systemPartition,
-            logger: logger, transfer: runningNode.transferControllerLeadership)
+            logger: logger, transferLeadership: runningNode.transferControllerLeadership)
         embeddedController.locked { $0 = controller }
         let service = EmbeddedService(
-            controller, directory: controllerDirectory, settings: settings,
+            controller, directory: controllerAddresses, settings: settings,
             localNode: NodeEndpoint(name: node.name, address: node.advertise.description),
             applyRevocations: { security.access?.applyRevocations(of: $0, isVerified: $1) },
             readinessObstacle: {

@@ -52,7 +52,7 @@ package struct ControllerProcess {
         let security = try ServerSecurity(directory: cluster.securityDirectory, name: "controller")
         let setup = BackendSetup(
             configuration: configuration.backend, factories: factories, partitions: cluster.partitions, logger: logger)
-        let previous = try setup.previousBackend()
+        let previous = try setup.backendToConvert()
         let directory = try await StartRetry.retryWhileDiskIsFull(logger) {
             try DataDirectory(
                 path: configuration.backend.path, backendType: previous?.type ?? configuration.backend.type)

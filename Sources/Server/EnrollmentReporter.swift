@@ -52,7 +52,7 @@ struct EnrollmentReporter: HeartbeatContributor {
 
     func observe(_ reply: HeartbeatReply?, to heartbeat: Heartbeat) {
         guard let reply else {
-            access?.noteFailedReport()
+            access?.recordFailedReport()
             return
         }
         access?.receive(reply.tokens)

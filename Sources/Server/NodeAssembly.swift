@@ -101,19 +101,20 @@ package struct NodeAssembly: Service {
         _ replacement: BackendReplacement, _ recovery: CorruptionRecovery, _ body: (OpenedStorage) async throws -> Void
     ) async throws {
         let setup = replacement.setup
-        let previous = try await onBlockingExecutor { try setup.previousBackend() }
-        if previous == nil { try await onBlockingExecutor { try await replacement.prepare() } }
+        let backendToConvert = try await onBlockingExecutor { try setup.backendToConvert() }
+        if backendToConvert == nil { try await onBlockingExecutor { try await replacement.prepare() } }
         let directory = try await runOpenStep {
             try DataDirectory(
-                path: configuration.backend.path, backendType: previous?.type ?? configuration.backend.type)
+                path: configuration.backend.path, backendType: backendToConvert?.type ?? configuration.backend.type)
         }
         DirectoryReport(directory).log(to: logger)
         defer { directory.release() }
         try replacement.security.access?.loadClusterTokens(inDataDirectory: directory.path)
         try await recovery.resume()
         let changer = try await runOpenStep {
-            try await setup.open(in: directory, previous: previous, reserveBytes: configuration.limits.diskReserveBytes)
-            {
+            try await setup.open(
+                in: directory, previous: backendToConvert, reserveBytes: configuration.limits.diskReserveBytes
+            ) {
                 [cluster] backend throws(StorageError) in
                 try Node.metadataNames(in: backend, partitions: cluster.partitions)
             }
@@ -234,7 +235,7 @@ package struct NodeAssembly: Service {
         settings.isolatesZones = cluster.isolateZones
         settings.controlAddress = configuration.control?.advertise.description
         settings.settingsChecksum = ControllerSettings(cluster).checksum
-        settings.maximumBackupQueueBytes = budget.memory.backupBytes
+        settings.maximumTotalBackupQueueBytes = budget.memory.backupBytes
         settings.makeApplication = RedisAssembly.applicationFactory(configuration.limits)
         return settings
     }

@@ -25,16 +25,16 @@ struct ResourceBudget: Sendable {
     let memory: MemoryPlan
     private let openFileLimit: Int
     private let sharesProcess: Bool
-    private let demand: MemoryPlan.Components
+    private let components: MemoryPlan.Components
     private let machineMemoryBytes: Int?
 
     /// Derives the budget from this machine's resources. Too little memory only causes a warning, because the budget is
     /// a ceiling that most workloads never reach.
     /// - Parameter memoryBytes: `limits.memory_bytes`.
-    init(_ demand: MemoryPlan.Components, memoryBytes: Int?, sharesProcess: Bool, logger: Logger) {
+    init(_ components: MemoryPlan.Components, memoryBytes: Int?, sharesProcess: Bool, logger: Logger) {
         let machine = MachineMemory.limitBytes
         self.init(
-            demand, memoryBytes: memoryBytes, sharesProcess: sharesProcess,
+            components, memoryBytes: memoryBytes, sharesProcess: sharesProcess,
             machine: (machine, ProcessLimits.openFileLimit))
         guard let machine, memory.totalBytes > machine else { return }
         logger.warning(
@@ -44,11 +44,13 @@ struct ResourceBudget: Sendable {
             """, metadata: ["budget_bytes": "\(memory.totalBytes)", "available_bytes": "\(machine)"])
     }
 
-    init(_ demand: MemoryPlan.Components, memoryBytes: Int?, sharesProcess: Bool, machine: (bytes: Int?, files: Int)) {
+    init(
+        _ components: MemoryPlan.Components, memoryBytes: Int?, sharesProcess: Bool, machine: (bytes: Int?, files: Int)
+    ) {
         let divisors = sharesProcess ? Self.sharedProcessDivisors : (memory: 1, files: 1)
-        self.demand = demand
+        self.components = components
         machineMemoryBytes = machine.bytes.map { $0 / divisors.memory }
-        memory = MemoryPlan(demand, configured: memoryBytes, machineBytes: machineMemoryBytes)
+        memory = MemoryPlan(components, configured: memoryBytes, machineBytes: machineMemoryBytes)
         openFileLimit = machine.files / divisors.files
         self.sharesProcess = sharesProcess
     }
@@ -69,11 +71,12 @@ struct ResourceBudget: Sendable {
     /// The number of file descriptors that are left after every listener has reached its connection limit. The
     /// additional connections that `httpLimits` allows for watches are not subtracted.
     private var spareDescriptorCount: Int {
-        let controlPortDescriptors: Int = (demand.httpPorts - 1) * (maximumHTTPConnections + maximumHTTPConnections / 2)
+        let controlPortDescriptors: Int =
+            (components.httpPorts - 1) * (maximumHTTPConnections + maximumHTTPConnections / 2)
         return max(
             0,
             openFileLimit - Self.reservedDescriptorCount - maximumHTTPConnections - controlPortDescriptors
-                - (demand.redisListeners > 0 ? maximumRedisConnections : 0))
+                - (components.redisListeners > 0 ? maximumRedisConnections : 0))
     }
 
     /// A node's limit on open watches. If `configured` exceeds `maximumUnadjustedStreams`, it is reduced to fit the

@@ -27,8 +27,8 @@ package struct HostChecks: Sendable {
 /// An application that embeds a node.
 package protocol NodeHost: Sendable {
     /// Whether it is certain that the nodes never belonged to an earlier cluster. See
-    /// `ControllerSettings.hasNoPredecessor`.
-    var hasNoPredecessor: Bool { get }
+    /// `ControllerSettings.hasNoEarlierCluster`.
+    var hasNoEarlierCluster: Bool { get }
 
     /// The node's request to leave the cluster. It outlives the node's restarts.
     var departure: DepartureRequest { get }

@@ -32,7 +32,7 @@ public final class ConformanceStore {
             try requireEmpty()
         } catch {
             // Do not call `destroy`: a store that is not empty may hold a user's data outside the directory.
-            discard(isAllDataInDirectory: true)
+            discard(removingOnlyDirectory: true)
             throw error
         }
     }
@@ -79,10 +79,10 @@ public final class ConformanceStore {
     }
 
     /// Deletes the store and its directory.
-    /// - Parameter isAllDataInDirectory: whether to remove only the directory, which leaves any data outside it intact.
-    ///   If `false`, `destroy` is called first.
-    func discard(isAllDataInDirectory: Bool = false) {
-        if !isAllDataInDirectory, (try? backend.destroy()) == nil {
+    /// - Parameter removingOnlyDirectory: whether to remove only the directory, which leaves any data outside it
+    ///   intact. If `false`, `destroy` is called first.
+    func discard(removingOnlyDirectory: Bool = false) {
+        if !removingOnlyDirectory, (try? backend.destroy()) == nil {
             // `destroy` failed because the case has closed or poisoned the store.
             try? backend.close()
             suite.deleteStore(in: directory)

@@ -83,13 +83,13 @@ public struct ConformanceSuite: Sendable {
         _ test: ConformanceCase, _ figures: inout ConformanceFigures
     ) throws(ConformanceFailure) -> ConformanceOutcome {
         do {
-            if test.need == .worker || test.need == .damage, try locateEmptyStore() == .outside {
+            if test.need == .worker || test.need == .damage, try requireEmptyStore() == .outside {
                 return .skipped("the backend keeps its data outside its directory, where the suite cannot cause faults")
             }
             let store = try ConformanceStore(self)
             defer {
                 figures.add(store.figures)
-                store.discard(isAllDataInDirectory: test.need == .worker || test.need == .damage)
+                store.discard(removingOnlyDirectory: test.need == .worker || test.need == .damage)
             }
             if let reason = reasonToSkip(test.need, store) { return .skipped(reason) }
             try test.body(store)
@@ -106,7 +106,7 @@ public struct ConformanceSuite: Sendable {
     /// Checks that the configured store is empty, so that the suite may use it, and returns where it keeps its data.
     /// See `StoreLocation.detect`.
     @discardableResult
-    package func locateEmptyStore() throws(ConformanceFailure) -> StoreLocation? {
+    package func requireEmptyStore() throws(ConformanceFailure) -> StoreLocation? {
         try StoreLocation.detect(factory, options: options, in: temporaryFolder)
     }
 

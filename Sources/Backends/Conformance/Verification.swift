@@ -67,11 +67,11 @@ public struct ConformanceVerification: Sendable {
     ///   - only: selects the cases whose names contain this text, ignoring case. If it is empty, all cases run.
     public init(_ suite: ConformanceSuite, only: String = "") {
         self.suite = suite
-        cases = ConformanceSuite.cases.filter { ConformanceVerification.caseName($0.name, matches: only) }
+        cases = ConformanceSuite.cases.filter { ConformanceVerification.caseName($0.name, matchesFilter: only) }
     }
 
-    package static func caseName(_ name: String, matches: String) -> Bool {
-        matches.isEmpty || name.lowercased().contains(matches.lowercased())
+    package static func caseName(_ name: String, matchesFilter: String) -> Bool {
+        matchesFilter.isEmpty || name.lowercased().contains(matchesFilter.lowercased())
     }
 
     /// Runs the cases one at a time, on the caller's thread.

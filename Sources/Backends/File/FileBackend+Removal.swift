@@ -15,7 +15,7 @@ extension FileBackend {
         /// The files to remove, in order.
         fileprivate var files: [(directory: OpenDirectory, name: String, origin: Origin)] = []
         /// The directories of `files`, which must be synced after the removals.
-        fileprivate var directories: [OpenDirectory] = []
+        fileprivate var removalDirectories: [OpenDirectory] = []
         /// The directories that have new entries.
         private(set) var writtenDirectories: [OpenDirectory] = []
         /// Temporary names of former record files, to be reused.
@@ -23,7 +23,7 @@ extension FileBackend {
 
         mutating func addRemoval(_ directory: OpenDirectory, _ name: String, _ origin: Origin) {
             files.append((directory, name, origin))
-            if !directories.contains(where: { $0 === directory }) { directories.append(directory) }
+            if !removalDirectories.contains(where: { $0 === directory }) { removalDirectories.append(directory) }
         }
 
         mutating func markWritten(_ directory: OpenDirectory) {
@@ -63,11 +63,11 @@ extension FileBackend {
                     case .metadata: break
                     }
                 }
-                try directories.syncDirectories(cleanup.directories)
+                try directories.syncDirectories(cleanup.removalDirectories)
                 throw error
             }
         }
-        try directories.syncDirectories(cleanup.directories)
+        try directories.syncDirectories(cleanup.removalDirectories)
     }
 
     /// Removes a partition's records and metadata. First writes a durable marker file, so that opening the backend
@@ -77,7 +77,7 @@ extension FileBackend {
     {
         let temporary = writerState.nextTemporaryName()
         let code = try directories.temporary.createFile(temporary).sync()
-        guard code == 0 else { throw .syncFailure(code, path: directories.temporary.path) }
+        guard code == 0 else { throw .poisonedError(code, path: directories.temporary.path) }
         try directories.temporary.move(
             temporary, to: directories.metadata, as: FileDirectories.wipeMarkerName(partition))
         try directories.syncDirectories([directories.metadata])

@@ -9,15 +9,15 @@ extension FileBackend {
     /// Writes and syncs a temporary file for every operation that stores a record or a metadata value. Overwrites spare
     /// files (files of replaced records) if there are any. Readers see none of the writes yet.
     func stage(
-        _ run: ArraySlice<StorageOperation>, _ directories: FileDirectories, _ writerState: inout FileWriterState
+        _ operations: ArraySlice<StorageOperation>, _ directories: FileDirectories, _ writerState: inout FileWriterState
     ) throws(StorageError) -> ArraySlice<(operation: StorageOperation, temporary: String)> {
         var staged: [(operation: StorageOperation, temporary: String)] = []
-        let usesSyncfs = run.count { $0.storesFile } >= FileBackend.syncfsThreshold
+        let usesSyncfs = operations.count { $0.storesFile } >= FileBackend.syncfsThreshold
         if writerState.spares.count > 0 { announceReuse() }
         do throws(StorageError) {
             // These files stay open until they are synced individually. There are fewer than `syncfsThreshold`.
             var unsyncedFiles: [StagedFile] = []
-            for operation in run where operation.storesFile {
+            for operation in operations where operation.storesFile {
                 let spare = writerState.spares.take()
                 let name = spare ?? writerState.nextTemporaryName()
                 staged.append((operation, name))
@@ -70,7 +70,7 @@ extension FileBackend {
 
     /// Throws `.poisoned` unless `code`, the `errno` of a sync, is zero.
     private func requireSyncSuccess(_ code: Int32, _ directories: FileDirectories) throws(StorageError) {
-        guard code == 0 else { throw .syncFailure(code, path: directories.temporary.path) }
+        guard code == 0 else { throw .poisonedError(code, path: directories.temporary.path) }
     }
 
     private func sync(

@@ -48,7 +48,7 @@ public final class FileBackend: StorageBackend {
     let reuseCount = Atomic<UInt64>(0)
     let spareCount = Atomic<Int>(0)
     /// The number of directory entries that opening the backend skipped because they are not records.
-    private let ignoredFileCount: Int
+    private let ignoredEntryCount: Int
 
     /// Opens the directory, removes the leftovers of an interrupted batch, and indexes the keys. O(number of keys).
     /// - Throws: `.unsupported` on a file system that lacks user extended attributes or does not compare names exactly;
@@ -61,7 +61,7 @@ public final class FileBackend: StorageBackend {
         partitions = context.partitions
         path = context.path
         let loader = try FileLoader(path, partitions: partitions)
-        ignoredFileCount = loader.ignoredEntryCount
+        ignoredEntryCount = loader.ignoredEntryCount
         shards = loader.indexes.map { FileShard(directories: FileDirectories(sharing: loader.directories), index: $0) }
     }
 
@@ -127,7 +127,7 @@ public final class FileBackend: StorageBackend {
         return BackendStatistics(
             keys: UInt64(count), bytesOnDisk: UInt64(bytes), bytesFree: try directories.values.freeBytes(),
             details: [
-                ("ignored_files", UInt64(ignoredFileCount)),
+                ("ignored_files", UInt64(ignoredEntryCount)),
                 ("spare_files", UInt64(max(0, spareCount.load(ordering: .relaxed)))),
             ])
     }

@@ -75,7 +75,7 @@ final class FileDirectories: Sendable {
                 throw FileDirectories.corruptionError("")
             }
             // Reads one byte more than expected, to detect a longer file without querying its length.
-            guard let value = try file.read(header.valueLength, atMost: header.valueLength + 1) else {
+            guard let value = try file.read(header.valueLength, bufferSize: header.valueLength + 1) else {
                 throw FileDirectories.corruptionError("")
             }
             let record = header.record(value: value)
@@ -147,7 +147,8 @@ final class FileDirectories: Sendable {
         guard let file = try metadata.openFile(name) else { return nil }
         let length = try file.length()
         let path = "\(metadata.path)/\(name)"
-        guard length <= MetadataScope.maximumValueLength + 4, let content = try file.read(length, atMost: length) else {
+        guard length <= MetadataScope.maximumValueLength + 4, let content = try file.read(length, bufferSize: length)
+        else {
             throw FileDirectories.corruptionError(path)
         }
         let value = Array(content.dropFirst(4))

@@ -34,7 +34,7 @@ struct OpenFile: ~Copyable {
     /// Reads the entire file, which is expected to have `count` bytes.
     /// - Parameter limit: the size of the read buffer. To detect a longer file, pass more than `count`.
     /// - Returns: `nil` if the number of bytes read is not `count`.
-    func read(_ count: Int, atMost limit: Int) throws(StorageError) -> [UInt8]? {
+    func read(_ count: Int, bufferSize limit: Int) throws(StorageError) -> [UInt8]? {
         var code: Int32 = 0
         let bytes: [UInt8]
         if limit <= OpenFile.maximumStackReadBytes {

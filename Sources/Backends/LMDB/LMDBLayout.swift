@@ -18,16 +18,16 @@ enum LMDBLayout {
     static let lowestKey: [UInt8] = [1]
     private static let checksumLength = 4
 
-    /// Runs `body` with the LMDB key of a record. `tail` is truncated to the maximum key length.
+    /// Runs `body` with the LMDB key of a record. `keyBytes` is truncated to the maximum key length.
     @inline(__always)
     static func withKey<Result, Failure: Error>(
-        _ partition: PartitionID, _ tail: [UInt8], _ body: (inout MDB_val) throws(Failure) -> Result
+        _ partition: PartitionID, _ keyBytes: [UInt8], _ body: (inout MDB_val) throws(Failure) -> Result
     ) throws(Failure) -> Result {
         try withUnsafeTemporaryAllocation(byteCount: maximumKeyLength, alignment: 8) { buffer throws(Failure) in
             buffer[0] = UInt8(truncatingIfNeeded: partition.rawValue >> 8)
             buffer[1] = UInt8(truncatingIfNeeded: partition.rawValue)
-            let count = min(tail.count, Key.maximumLength)
-            tail.withUnsafeBytes { bytes in
+            let count = min(keyBytes.count, Key.maximumLength)
+            keyBytes.withUnsafeBytes { bytes in
                 guard let source = bytes.baseAddress else { return }
                 buffer.baseAddress?.advanced(by: prefixLength).copyMemory(from: source, byteCount: count)
             }

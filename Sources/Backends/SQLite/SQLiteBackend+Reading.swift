@@ -5,7 +5,7 @@ extension SQLiteBackend {
     /// See `StorageBackend.read`. O(log n).
     public func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         try find(.read, partition, key) { row throws(StorageError) in
-            guard let record = row.verifiedRecord(of: key, value: 5, isTombstone: row.isNull(5)) else {
+            guard let record = row.verifiedRecord(of: key, valueColumn: 5, isTombstone: row.isNull(5)) else {
                 throw corruptionError("a record of partition \(partition)")
             }
             return record
@@ -59,7 +59,7 @@ extension SQLiteBackend {
                 let isTombstone = statement.integer(5) != 0
                 let record =
                     request.values
-                    ? statement.verifiedRecord(of: key, value: 7, isTombstone: isTombstone)
+                    ? statement.verifiedRecord(of: key, valueColumn: 7, isTombstone: isTombstone)
                     : statement.header(isTombstone: isTombstone)?.record(value: [])
                 bytes += record?.value?.count ?? 0
                 entries.append(ScanPage.Entry(key: key, record: record))

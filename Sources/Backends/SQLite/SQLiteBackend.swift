@@ -71,7 +71,7 @@ public final class SQLiteBackend: StorageBackend {
             throw error.storageError("cannot open the database", path: file)
         }
         let permittedFormat = SQLiteFormat(level: context.level)
-        try SQLiteSchema.prepare(opened.connection, new: permittedFormat, path: file)
+        try SQLiteSchema.prepare(opened.connection, formatIfNew: permittedFormat, path: file)
         let format = opened.connection.format
         isFormatOutdated = Atomic(format.rawValue < permittedFormat.rawValue)
         try opened.makeLogDurable(of: file)

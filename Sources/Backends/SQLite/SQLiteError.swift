@@ -15,8 +15,8 @@ struct SQLiteError: Error {
         self.code = code
         // SQLite keeps the last `errno` even after an error of another kind, so use it only for I/O errors.
         let isSystemError = [SQLITE_IOERR, SQLITE_CANTOPEN].contains(code & 0xFF)
-        let logErrno = connection.map { code == SQLiteError.failedWriteCode ? kv_log_errno($0) : 0 } ?? 0
-        systemErrno = connection.map { logErrno == 0 && isSystemError ? sqlite3_system_errno($0) : logErrno } ?? 0
+        let walErrno = connection.map { code == SQLiteError.failedWriteCode ? kv_log_errno($0) : 0 } ?? 0
+        systemErrno = connection.map { walErrno == 0 && isSystemError ? sqlite3_system_errno($0) : walErrno } ?? 0
         message = connection.map { String(cString: sqlite3_errmsg($0)) } ?? String(cString: sqlite3_errstr(code))
     }
 

@@ -28,9 +28,9 @@ enum SQLiteSchema {
         """
 
     /// Configures the write connection, and creates the tables if the database is new.
-    /// - Parameter new: the format for a new database. The connection is set to the database's actual format.
+    /// - Parameter formatIfNew: the format for a new database. The connection is set to the database's actual format.
     /// - Throws: `.foreign` if the database belongs to another application or has a newer format.
-    static func prepare(_ connection: SQLiteConnection, new: SQLiteFormat, path: String) throws(StorageError) {
+    static func prepare(_ connection: SQLiteConnection, formatIfNew: SQLiteFormat, path: String) throws(StorageError) {
         do throws(SQLiteError) {
             // `synchronous = FULL` syncs the log at every commit.
             //
@@ -47,7 +47,7 @@ enum SQLiteSchema {
                 PRAGMA journal_size_limit = 67108864; PRAGMA trusted_schema = 0; PRAGMA secure_delete = FAST;
                 """)
             if try connection.queryInteger("SELECT COUNT(*) FROM sqlite_schema") == 0 {
-                try connection.execute("BEGIN IMMEDIATE; \(new.creationSQL) \(createTablesSQL) COMMIT;")
+                try connection.execute("BEGIN IMMEDIATE; \(formatIfNew.creationSQL) \(createTablesSQL) COMMIT;")
             }
             // Run an empty write transaction, which is the only way to detect that the log or its index was opened
             // read-only.
@@ -215,7 +215,7 @@ extension SQLiteStatement {
 
     /// The record of `key` whose header is in columns 0 to 4 and whose value is in `column`; `nil` when it fails
     /// verification.
-    func verifiedRecord(of key: Key, value column: Int32, isTombstone: Bool) -> Record? {
+    func verifiedRecord(of key: Key, valueColumn column: Int32, isTombstone: Bool) -> Record? {
         header(isTombstone: isTombstone)?.verifiedRecord(of: key, value: borrowedBytes(column))
     }
 }

@@ -68,6 +68,7 @@ final class RawSQLiteReader: BenchReader {
         return UnsafeRawBufferPointer(start: start, count: Int(sqlite3_column_bytes(statement, column)))
     }
 
+    /// Copies the value of the current row into `buffer`, and returns its length.
     private func copyValue(_ statement: OpaquePointer?) -> Int {
         // The header's columns are fetched too, because a reader of a record needs its version.
         for column in 0..<5 as Range<Int32> { _ = sqlite3_column_int64(statement, column) }

@@ -6,6 +6,7 @@ struct KVDialect: LoadDialect {
     private let keys: LoadKeys
     /// The rest of the request line after the path, followed by the `Host` header.
     private let headAfterPath: [UInt8]
+    /// The request bodies from which writes choose at random. Each is a JSON object with one field, `value`.
     private let values: [[UInt8]]
     private let valueBytes: Int
 

@@ -32,9 +32,9 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
     var isFree: Bool { context != nil && pending == nil }
 
     /// Sends an operation and reports its result to the worker. The connection must be free.
-    func send(_ operation: LoadOperation, _ recordNumber: Int, scheduledAt: UInt64, isChecked: Bool) {
+    func send(_ operation: LoadOperation, _ recordNumber: Int, scheduledAt: UInt64, checksContent: Bool) {
         pending = PendingOperation(
-            requestContext: LoadRequestContext(operation: operation, checksContent: isChecked),
+            requestContext: LoadRequestContext(operation: operation, checksContent: checksContent),
             recordNumber: recordNumber, scheduledAt: scheduledAt,
             sentAt: BenchClock.now())
         output.clear()

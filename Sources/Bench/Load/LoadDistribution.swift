@@ -61,7 +61,7 @@ struct RecordChooser: Sendable {
         random = BenchRandom(seed: seed)
     }
 
-    static func ranks(_ distribution: LoadDistribution, records: Int) -> ZipfRanks? {
+    static func zipfRanks(_ distribution: LoadDistribution, records: Int) -> ZipfRanks? {
         distribution == .zipfian || distribution == .latest ? ZipfRanks(count: records) : nil
     }
 

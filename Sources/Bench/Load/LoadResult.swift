@@ -45,6 +45,7 @@ package struct LoadResult: Sendable {
         return count > 0 ? generatorCPUSeconds * 1e6 / Double(count) : 0
     }
 
+    /// The percentiles to report. `share` is the fraction of operations, from 0 to 1.
     package static let percentiles: [(name: String, share: Double)] = [
         ("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("p99.9", 0.999), ("max", 1),
     ]

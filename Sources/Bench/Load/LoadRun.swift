@@ -47,14 +47,14 @@ package enum LoadRun {
         dialect: @escaping @Sendable (Int) -> Dialect
     ) async throws -> LoadResult {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: plan.threadCount)
-        let names = LoadKeys(prefix: plan.prefix)
-        let serverRecords = plan.endpoints.indices.map { LoadServerRecords(slots: slots?[$0], keys: names) }
+        let keys = LoadKeys(prefix: plan.prefix)
+        let serverRecords = plan.endpoints.indices.map { LoadServerRecords(slots: slots?[$0], keys: keys) }
         for (endpoint, heldRecords) in zip(plan.endpoints, serverRecords)
         where !(0..<plan.recordCount).contains(where: heldRecords.contains) {
             throw LoadError("\(endpoint) holds none of the \(plan.recordCount) record(s); use more records")
         }
         let stop = LoadStopFlag()
-        let ranks = RecordChooser.ranks(plan.mix.distribution, records: plan.recordCount)
+        let ranks = RecordChooser.zipfRanks(plan.mix.distribution, records: plan.recordCount)
         let workers = group.makeIterator().enumerated().map { index, loop in
             LoadWorker(
                 plan, index: index, loop: loop, serverRecords: serverRecords, ranks: ranks, stopFlag: stop,
@@ -98,23 +98,24 @@ package enum LoadRun {
             result.loadingTally = tally
             result.loadingSeconds = seconds
         }
-        func phase(_ seconds: Int, isChecked: Bool) -> @Sendable (UInt64) -> LoadPhase {
+        func phase(_ seconds: Int, checksContent: Bool) -> @Sendable (UInt64) -> LoadPhase {
             let interval = plan.rate.map { Double(workers.count) * 1e9 / Double($0) }
             return { now in
                 LoadPhase(
-                    kind: .mix, startsAt: now, endsAt: now + UInt64(seconds) * 1_000_000_000, checksContent: isChecked,
+                    kind: .mix, startsAt: now, endsAt: now + UInt64(seconds) * 1_000_000_000,
+                    checksContent: checksContent,
                     interval: interval)
             }
         }
         if plan.warmUpSeconds > 0 {
-            let warmUp = phase(plan.warmUpSeconds, isChecked: true)
+            let warmUp = phase(plan.warmUpSeconds, checksContent: true)
             // Status 503 is tolerated: an overloaded server rejects requests, which the measurement will show.
             let tally = try await runPhase(workers, "warming up", 0, progress, warmUp).0
             try requireNoFailures(tally, "warming up", tolerating: ["status 503"])
         }
         let cpuTimeBefore = BenchClock.processCPUTime()
         (result.tally, _) = try await runPhase(
-            workers, "measuring", 0, progress, phase(plan.measurementSeconds, isChecked: plan.checksContent))
+            workers, "measuring", 0, progress, phase(plan.measurementSeconds, checksContent: plan.checksContent))
         result.tally.padCounts(toSeconds: plan.measurementSeconds)
         result.generatorCPUSeconds = Double(BenchClock.processCPUTime() - cpuTimeBefore) / 1e9
         return result

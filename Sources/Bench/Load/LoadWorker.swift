@@ -239,7 +239,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
         }
         tally.recordSend(connection.serverIndex)
         inFlightCount += 1
-        connection.send(operation, number, scheduledAt: due, isChecked: phase.checksContent)
+        connection.send(operation, number, scheduledAt: due, checksContent: phase.checksContent)
     }
 
     private func cursorIndex(of connection: LoadConnection<Dialect>) -> Int {

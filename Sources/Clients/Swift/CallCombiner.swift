@@ -14,13 +14,13 @@ final class CallCombiner: Sendable {
 
     /// Identifies a request in flight. Later calls to the same destination may be queued behind that request, so pass
     /// this value to `release` when the request completes.
-    struct Slot: Sendable {
+    struct RequestSlot: Sendable {
         fileprivate let destination: Destination
         fileprivate let id: UInt64
     }
 
     private enum Admission {
-        case sendIndividually(Slot?)
+        case sendIndividually(RequestSlot?)
         case queued
         /// The check of whether the server supports streamed batches has not finished.
         case checkingSupport
@@ -79,7 +79,7 @@ final class CallCombiner: Sendable {
         }
     }
 
-    func release(_ slot: Slot) { updateAndSend(slot.destination) { $0.queue.finish(slot.id) } }
+    func release(_ slot: RequestSlot) { updateAndSend(slot.destination) { $0.queue.finish(slot.id) } }
 
     /// Decides whether a call is sent individually or queued. The first call that could be queued starts the check for
     /// whether the server supports streamed batches.
@@ -90,7 +90,7 @@ final class CallCombiner: Sendable {
                 if state.isCheckingSupport { return (.checkingSupport, false) }
                 if let until = state.batchingPausedUntil, now < until { return (.sendIndividually(nil), false) }
                 if let id = state.queue.startSingleCallRequest(at: now) {
-                    return (.sendIndividually(Slot(destination: destination, id: id)), false)
+                    return (.sendIndividually(RequestSlot(destination: destination, id: id)), false)
                 }
                 guard !state.supportsStreamedBatches else { return (.queued, false) }
                 state.isCheckingSupport = true
@@ -134,7 +134,7 @@ final class CallCombiner: Sendable {
             }
         }
         guard let request else { return }
-        let slot = Slot(destination: destination, id: request.id)
+        let slot = RequestSlot(destination: destination, id: request.id)
         if request.calls.count == 1 {
             if !request.calls[0].deliver(.sendIndividually(slot)) { release(slot) }
         } else {
@@ -145,8 +145,9 @@ final class CallCombiner: Sendable {
         }
     }
 
-    private func send(_ calls: [CombinedCall], to destination: Destination, headers: [(String, String)], in slot: Slot?)
-    {
+    private func send(
+        _ calls: [CombinedCall], to destination: Destination, headers: [(String, String)], in slot: RequestSlot?
+    ) {
         Task {
             let batch = StreamedBatch(calls, to: destination.address)
             let verdict: StreamedBatch.Assessment = await batch.send(over: transport, headers: headers)

@@ -18,7 +18,7 @@ extension HTTPConnection {
             let documents = try reply.document(BatchResultsDocument.self).results
             let results = zip(items, documents).compactMap { item, document in item.result(document) }
             guard results.count == items.count, documents.count == items.count else {
-                throw reply.notThisStoreError()
+                throw reply.notFromKVServerError()
             }
             if let error = results.compactMap(\.error).first(where: \.isRetryable) {
                 recordServerFailure(error, at: reply.address)
@@ -30,13 +30,14 @@ extension HTTPConnection {
     func transaction(
         if comparisons: [Comparison], then: [BatchOperation], else otherwise: [BatchOperation]
     ) async throws(StoreError) -> TransactionResult {
-        var tests: [TransactionDocument.Comparison] = []
-        for comparison in comparisons { tests.append(try TransactionDocument.Comparison(comparison)) }
+        var comparisonDocuments: [TransactionDocument.Comparison] = []
+        for comparison in comparisons { comparisonDocuments.append(try TransactionDocument.Comparison(comparison)) }
         var branches: (then: [BatchItem], otherwise: [BatchItem]) = ([], [])
         for operation in then { branches.then.append(try BatchItem(operation, inTransaction: true)) }
         for operation in otherwise { branches.otherwise.append(try BatchItem(operation, inTransaction: true)) }
         let document = TransactionDocument(
-            comparisons: tests, then: branches.then.map(\.document), otherwise: branches.otherwise.map(\.document))
+            comparisons: comparisonDocuments, then: branches.then.map(\.document),
+            otherwise: branches.otherwise.map(\.document))
         let key = comparisons.first?.key ?? then.first?.key ?? otherwise.first?.key
         let request = Request(
             .post, "/txn", key: try key.map { key throws(StoreError) in try Arguments.validatedKey(key) },
@@ -47,7 +48,7 @@ extension HTTPConnection {
             let items = response.committed ? branches.then : branches.otherwise
             let results = zip(items, response.results).compactMap { item, document in item.result(document) }
             guard results.count == items.count, response.results.count == items.count else {
-                throw reply.notThisStoreError()
+                throw reply.notFromKVServerError()
             }
             return TransactionResult(isCommitted: response.committed, results: results)
         }

@@ -7,7 +7,7 @@ extension HTTPConnection {
         let parsedKey = try Arguments.validatedKey(key)
         var request = Request(.get, Request.path(key), key: parsedKey, headers: [("accept", Reply.rawMediaType)])
         request.batchOperation = .get(key)
-        return try await call(request, combined: { .some($0.entry) }) { reply throws(StoreError) in
+        return try await call(request, fromBatchResult: { .some($0.entry) }) { reply throws(StoreError) in
             try reply.nilIfNotFound { () throws(StoreError) in
                 try reply.expect(200, type: Reply.rawMediaType)
                 return Entry(
@@ -37,7 +37,7 @@ extension HTTPConnection {
         case .until(let time): request.query = [("expires_at", String(time))]
         }
         if condition != .always { request.batchOperation = nil }
-        return try await call(request, combined: \.version) { reply throws(StoreError) in
+        return try await call(request, fromBatchResult: \.version) { reply throws(StoreError) in
             try reply.writeResult(key).version
         }
     }
@@ -46,7 +46,7 @@ extension HTTPConnection {
         let parsedKey = try Arguments.validatedKey(key)
         var request = Request(.delete, Request.path(key), key: parsedKey, headers: condition.headers, isWrite: true)
         if condition == .always { request.batchOperation = .delete(key) }
-        try await call(request, combined: { _ in () }) { reply throws(StoreError) in try reply.expect(204) }
+        try await call(request, fromBatchResult: { _ in () }) { reply throws(StoreError) in try reply.expect(204) }
     }
 
     func increment(_ key: String, by amount: Int64, ttl: Duration?) async throws(StoreError) -> Int64 {
@@ -57,9 +57,9 @@ extension HTTPConnection {
             .post, Request.path(key) + "/increment", key: parsedKey, headers: [("content-type", Reply.jsonMediaType)],
             body: Array("{\(fields)}".utf8), isWrite: true)
         request.batchOperation = .increment(key, by: amount, ttl: ttl)
-        return try await call(request, combined: \.number) { reply throws(StoreError) in
+        return try await call(request, fromBatchResult: \.number) { reply throws(StoreError) in
             guard let sum = try reply.writeResult(key).value.flatMap({ Int64($0) }) else {
-                throw reply.notThisStoreError()
+                throw reply.notFromKVServerError()
             }
             return sum
         }
@@ -88,7 +88,7 @@ extension HTTPConnection {
                 let document = try reply.document(TTLDocument.self)
                 // `Duration` traps on huge numbers.
                 guard let version = Version(document.version), (0...1e12).contains(document.ttl ?? 0) else {
-                    throw reply.notThisStoreError()
+                    throw reply.notFromKVServerError()
                 }
                 return Expiry(version: version, ttl: document.ttl.map { .seconds($0) }, expiresAt: document.expiresAt)
             }

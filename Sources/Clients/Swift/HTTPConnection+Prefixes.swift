@@ -17,7 +17,7 @@ extension HTTPConnection {
                 prefixes: document.prefixes, cursor: document.nextCursor, missingPartitions: document.incomplete.count)
             // A page that makes no progress would lead to an endless listing.
             guard !listing.includesValues || page.entries.count == page.keys.count, page.cursor != cursor else {
-                throw reply.notThisStoreError()
+                throw reply.notFromKVServerError()
             }
             return page
         }
@@ -36,7 +36,7 @@ extension HTTPConnection {
                 let page = try reply.document(CountDocument.self)
                 // Only a delete can make progress without moving the cursor.
                 guard page.nextCursor != current || baseRequest.isWrite && page.count > 0 else {
-                    throw reply.notThisStoreError()
+                    throw reply.notFromKVServerError()
                 }
                 return page
             }

@@ -4,22 +4,22 @@ internal import KVProtocols
 
 extension HTTPConnection {
     func watch(
-        _ target: WatchTarget, after position: String?, _ attempts: RetryBudget
+        _ target: WatchTarget, after position: String?, _ retryBudget: RetryBudget
     ) async throws(StoreError) -> any WatchSource {
         let heartbeat = try target.heartbeat.map(Arguments.heartbeatSeconds)
-        let server = try await selectServer(nil, requiresRecentResponse: true, attempts)
+        let server = try await selectServer(nil, requiresRecentResponse: true, retryBudget)
         let address = server.address
         var query =
-            [(target.isKey ? "key" : "prefix", target.keyOrPrefix)]
+            [(target.isExactKey ? "key" : "prefix", target.keyOrPrefix)]
             + (target.includesValues ? [] : [("values", "false")])
         if let heartbeat { query.append(("heartbeat", String(heartbeat))) }
         let response: Transport.EventResponse
         do throws(TransportFailure) {
             response = try await transport.events(
-                Request(.get, "/watch", query, sendsTimeout: false).pathAndQuery(within: attempts.remaining),
+                Request(.get, "/watch", query, sendsTimeout: false).pathAndQuery(within: retryBudget.remaining),
                 from: address,
                 headers: server.headers, after: position, heartbeatSeconds: heartbeat, progress: target.needsProgress,
-                within: attempts.attemptTimeout(isWrite: false, reservesFailoverTime: server.reservesFailoverTime))
+                within: retryBudget.attemptTimeout(isWrite: false, reservesFailoverTime: server.reservesFailoverTime))
         } catch {
             let failure = StoreError(error, from: address, isWrite: false)
             recordServerFailure(failure, at: address)
@@ -29,7 +29,7 @@ extension HTTPConnection {
         case .events(let events): return HTTPWatchSource(events: events)
         case .response(let response):
             let reply = Reply(response: response, address: address, isWrite: false)
-            let error = response.status >= 400 ? reply.failure() : reply.notThisStoreError()
+            let error = response.status >= 400 ? reply.failure() : reply.notFromKVServerError()
             recordServerFailure(error, at: address)
             throw error
         }

@@ -20,19 +20,19 @@ struct HTTPConnection: StoreConnection {
 
     /// Sends the request, and retries as long as the failed attempts cannot have had an effect.
     /// - Parameters:
-    ///   - combined: converts the batch result to the call's result, if the request's `batchOperation` was sent in a
-    ///     batch with other calls.
+    ///   - fromBatchResult: converts the batch result to the call's result, if the request's `batchOperation` was sent
+    ///     in a batch with other calls.
     ///   - read: converts the HTTP response to the call's result, or throws the response's error.
     func call<Result>(
-        _ request: Request, combined: (BatchResult) -> Result? = { _ in nil },
+        _ request: Request, fromBatchResult: (BatchResult) -> Result? = { _ in nil },
         _ read: (Reply) throws(StoreError) -> Result
     ) async throws(StoreError) -> Result {
         var attempts = RetryBudget(within: timeout)
-        return try await call(request, &attempts, combined: combined, read)
+        return try await call(request, &attempts, fromBatchResult: fromBatchResult, read)
     }
 
     func call<Result>(
-        _ request: Request, _ attempts: inout RetryBudget, combined: (BatchResult) -> Result? = { _ in nil },
+        _ request: Request, _ attempts: inout RetryBudget, fromBatchResult: (BatchResult) -> Result? = { _ in nil },
         _ read: (Reply) throws(StoreError) -> Result
     ) async throws(StoreError) -> Result {
         try await attempts.run(isWrite: request.isWrite) { attempts throws(StoreError) in
@@ -43,7 +43,7 @@ struct HTTPConnection: StoreConnection {
                 defer { if let slot { combiner.release(slot) } }
                 return try await sendAttempt(request, server, attempts, read)
             case .result(let result, let leader):
-                return try handleBatchResult(result, to: request, from: server.address, leader: leader, combined)
+                return try handleBatchResult(result, to: request, from: server.address, leader: leader, fromBatchResult)
             case .failure(let error):
                 recordServerFailure(error, at: server.address)
                 throw error

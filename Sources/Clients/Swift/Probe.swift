@@ -34,7 +34,7 @@ struct Probe: Sendable {
         let map = try reply.document(MapDocument.self)
         guard client.routing.update({ $0.topology.adoptMap(map, from: address, access: client.transport.access) })
         else {
-            throw reply.notThisStoreError()
+            throw reply.notFromKVServerError()
         }
         return true
     }

@@ -24,11 +24,11 @@ final class ProbeWaiters: Sendable {
     /// wait.
     func wait(after previousCount: UInt64, timeout: Duration) async {
         let timer = Task { await RetryBudget.sleepUnlessCancelled(timeout) }
-        let hasMissed = state.locked { state -> Bool in
+        let hasAlreadyFinished = state.locked { state -> Bool in
             state.timers.insert(timer)
             return state.finishedCount > previousCount
         }
-        if hasMissed { timer.cancel() }
+        if hasAlreadyFinished { timer.cancel() }
         _ = await timer.value
         _ = state.locked { $0.timers.remove(timer) }
     }

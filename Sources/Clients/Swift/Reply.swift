@@ -23,7 +23,7 @@ struct Reply {
             status == 204 || !response.header("content-length").isEmpty || !response.header("transfer-encoding").isEmpty
         guard response.status == status, response.header("content-encoding").isEmpty, isComplete,
             type == nil || mediaType == type, status != 204 || response.isFromNode
-        else { throw notThisStoreError() }
+        else { throw notFromKVServerError() }
     }
 
     /// Decodes the JSON of a successful response.
@@ -38,7 +38,7 @@ struct Reply {
         let document = try decode(WriteResultDocument.self)
         let version = try version()
         guard document.key.utf8.elementsEqual(key.utf8), Version(document.version) == version else {
-            throw notThisStoreError()
+            throw notFromKVServerError()
         }
         return (version, document.value)
     }
@@ -47,14 +47,14 @@ struct Reply {
     func version() throws(StoreError) -> Version {
         let tag = response.header("etag")
         guard tag.count > 2, tag.hasPrefix("\""), tag.hasSuffix("\""), let version = Version(tag.dropFirst().dropLast())
-        else { throw notThisStoreError() }
+        else { throw notFromKVServerError() }
         return version
     }
 
     func expiry() throws(StoreError) -> UInt64? {
         let text = response.header("kv-expires-at")
         if text.isEmpty { return nil }
-        guard let time = UInt64(text) else { throw notThisStoreError() }
+        guard let time = UInt64(text) else { throw notFromKVServerError() }
         return time
     }
 
@@ -73,12 +73,12 @@ struct Reply {
 
     /// The error for a response with status 400 or higher.
     func failure() -> StoreError {
-        guard mediaType == "application/problem+json" else { return notThisStoreError() }
+        guard mediaType == "application/problem+json" else { return notFromKVServerError() }
         do {
             let problem = try decode(ProblemDocument.self)
-            guard problem.status == response.status else { return notThisStoreError() }
+            guard problem.status == response.status else { return notFromKVServerError() }
             let version = response.header("etag").isEmpty ? nil : try version()
-            return Reply.failure(problem, isWrite: isWrite, version: version) ?? notThisStoreError()
+            return Reply.failure(problem, isWrite: isWrite, version: version) ?? notFromKVServerError()
         } catch {
             return error
         }
@@ -99,7 +99,7 @@ struct Reply {
     static let batchFullCode = "batch_answer_full"
 
     /// The error for a response that another service wrote or altered. A write may still have reached the store.
-    func notThisStoreError() -> StoreError {
+    func notFromKVServerError() -> StoreError {
         let message =
             """
             the response from \(address) (status \(response.status)) is not from a kv server; check the URL and \
@@ -120,7 +120,7 @@ struct Reply {
         do {
             return try JSONDecoder().decode(type, from: Data(response.body))
         } catch {
-            throw notThisStoreError()
+            throw notFromKVServerError()
         }
     }
 }

@@ -16,6 +16,7 @@ package struct ServerHealth: Decodable, Sendable {
     package var clusterID: String?
     /// The node's name. A controller's response has neither this field nor the `controller` field.
     package var node: String?
+    /// The URL of the node's controller.
     package var controller: String?
 
     private enum CodingKeys: String, CodingKey {

@@ -55,7 +55,7 @@ final class StreamedBatch: Sendable {
 
     private func finish(with response: ServerResponse) -> Assessment {
         let reply = Reply(response: response, address: address, isWrite: calls.first?.isWrite ?? false)
-        let error: StoreError = response.status >= 400 ? reply.failure() : reply.notThisStoreError()
+        let error: StoreError = response.status >= 400 ? reply.failure() : reply.notFromKVServerError()
         // The store rejects a whole batch if one operation is invalid or forbidden, and applies none of it. Each call
         // then sends a separate request.
         let isRejected: Bool = 400..<500 ~= response.status && !error.mayHaveHappened && !error.code.isEmpty

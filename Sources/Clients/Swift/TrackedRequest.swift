@@ -80,6 +80,7 @@ private final class TrackedRequest: HTTPClientResponseDelegate, Sendable {
 
     let isSent = Atomic(false)
     private let response = Mutex(ServerResponse(status: 0, body: [], headers: [:]))
+    /// Called whenever a line of the body is complete. It may remove the bytes that it has read from the body.
     private let onLines: (@Sendable (inout ServerResponse) -> Void)?
 
     init(onLines: (@Sendable (inout ServerResponse) -> Void)?) { self.onLines = onLines }

@@ -19,10 +19,10 @@ package final class Transport: Sendable {
     private let pools: ConnectionPools
 
     /// Creates a transport without connecting.
-    /// - Parameter traces: whether requests create tracing spans, which cost time even without a tracer.
-    package init(_ access: Access, traces: Bool = true) {
+    /// - Parameter isTracingEnabled: whether requests create tracing spans, which cost time even without a tracer.
+    package init(_ access: Access, isTracingEnabled: Bool = true) {
         self.access = access
-        pools = ConnectionPools(tlsSettings: access.tlsSettings, isTracingEnabled: traces)
+        pools = ConnectionPools(tlsSettings: access.tlsSettings, isTracingEnabled: isTracingEnabled)
     }
 
     package enum Method: String, Sendable {

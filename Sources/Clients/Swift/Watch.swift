@@ -60,12 +60,12 @@ extension StoreClient {
     ///     old, the first event is a reset.
     ///   - values: whether changes include values.
     public func watch(_ prefix: String = "", after position: String? = nil, values: Bool = true) -> Watch {
-        Watch(connection, WatchTarget(keyOrPrefix: prefix, isKey: false, includesValues: values), after: position)
+        Watch(connection, WatchTarget(keyOrPrefix: prefix, isExactKey: false, includesValues: values), after: position)
     }
 
     /// Like `watch(_:after:values:)`, for exactly one key. It follows only that key's partition.
     public func watch(key: String, after position: String? = nil, values: Bool = true) -> Watch {
-        Watch(connection, WatchTarget(keyOrPrefix: key, isKey: true, includesValues: values), after: position)
+        Watch(connection, WatchTarget(keyOrPrefix: key, isExactKey: true, includesValues: values), after: position)
     }
 
     /// Like `watch(_:after:values:)`, with fewer heartbeats, which makes an idle watch cheaper.
@@ -76,14 +76,15 @@ extension StoreClient {
         -> Watch
     {
         Watch(
-            connection, WatchTarget(keyOrPrefix: prefix, isKey: false, includesValues: values, heartbeat: heartbeat),
+            connection,
+            WatchTarget(keyOrPrefix: prefix, isExactKey: false, includesValues: values, heartbeat: heartbeat),
             after: position)
     }
 
     /// Like `watch(_:after:values:heartbeat:)`, for exactly one key.
     public func watch(key: String, after position: String? = nil, values: Bool = true, heartbeat: Duration) -> Watch {
         Watch(
-            connection, WatchTarget(keyOrPrefix: key, isKey: true, includesValues: values, heartbeat: heartbeat),
+            connection, WatchTarget(keyOrPrefix: key, isExactKey: true, includesValues: values, heartbeat: heartbeat),
             after: position)
     }
 }

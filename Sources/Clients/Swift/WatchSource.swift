@@ -1,7 +1,7 @@
 /// The keys that a watch follows.
 package struct WatchTarget: Sendable {
     package let keyOrPrefix: String
-    package let isKey: Bool
+    package let isExactKey: Bool
     package let includesValues: Bool
     /// The heartbeat interval; `nil` for the server's default.
     package var heartbeat: Duration?

@@ -46,7 +46,7 @@ extension ClusterConfiguration {
         let draft = ClusterDraft(root, factories: knownBackends, &problems)
         draft.checkRelations(&problems)
         problems.add(additionalCheck(draft))
-        guard problems.problems.isEmpty, let configuration = draft.value else {
+        guard problems.problems.isEmpty, let configuration = draft.configuration else {
             throw ConfigurationProblems(source: source, problems: problems.problems)
         }
         return configuration

@@ -58,7 +58,7 @@ struct ClusterDraft {
     }
 
     /// The validated configuration, or `nil` if any part is invalid.
-    var value: ClusterConfiguration? {
+    var configuration: ClusterConfiguration? {
         guard let name, let partitions, let policy, let heartbeat, let failAfter, let replaceAfter, let bootstrapWait,
             let allowInsecureNetwork, let allowVolatileStorage, let verifyReads, let allowBootstrap, let isolateZones,
             let hosts,

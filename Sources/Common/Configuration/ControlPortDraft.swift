@@ -8,14 +8,14 @@ struct ControlPortDraft {
     static let keys = ["control_listen", "control_advertise", "control_url"]
 
     /// Reads the control port's settings.
-    /// - Parameter node: the node's advertised address. If the control port listens on a wildcard address, it
+    /// - Parameter nodeAddress: the node's advertised address. If the control port listens on a wildcard address, it
     ///   advertises this address's host by default.
-    init(_ fields: Fields, node: NetworkAddress?, scheme: String, _ problems: inout ProblemLog) {
+    init(_ fields: Fields, nodeAddress: NetworkAddress?, scheme: String, _ problems: inout ProblemLog) {
         guard Self.keys.contains(where: { fields.jsonNode($0) != nil }) else { return }
         listen = ServerDraft.readListenAddress("control_listen", fields, &problems)
         var defaultAdvertised = listen
-        if let listen, listen.value.isWildcard, let node {
-            defaultAdvertised?.value = node.with(port: listen.value.port)
+        if let listen, listen.value.isWildcard, let nodeAddress {
+            defaultAdvertised?.value = nodeAddress.with(port: listen.value.port)
         }
         advertise = ServerDraft.readAdvertisedAddress(
             "control_advertise", for: defaultAdvertised, "control_listen", fields, &problems)

@@ -130,7 +130,9 @@ struct Fields {
     func boolean(_ name: String, default fallback: Bool, _ log: inout ProblemLog) -> Located<Bool>? {
         guard let node = members[name] else { return defaulted(name, fallback) }
         guard case .boolean(let value) = node.value else {
-            if case .string(let text) = node.value { log.quotedValues[node.origin] = JSONNode.Value(flag: text) }
+            if case .string(let text) = node.value {
+                log.quotedValues[node.origin] = JSONNode.Value(parsingBoolean: text)
+            }
             log.report(path(of: name), "expected true or false, found \(node.typeDescription)", at: node.origin)
             return nil
         }

@@ -15,7 +15,7 @@ struct JSONNode: Hashable, Sendable {
         case object([Member])
 
         /// Parses a Boolean as environment variables spell it. Other text stays a string, which validation reports.
-        init(flag text: String) {
+        init(parsingBoolean text: String) {
             switch text.lowercased() {
             case "true", "1", "yes": self = .boolean(true)
             case "false", "0", "no": self = .boolean(false)

@@ -20,7 +20,7 @@ struct NodeDraft {
     init(_ fields: Fields, scheme: String, factories: [BackendFactory], _ problems: inout ProblemLog) {
         name = ClusterDraft.readName(fields, &problems)
         server = ServerDraft(fields, scheme: scheme, factories: factories, &problems)
-        control = ControlPortDraft(fields, node: server.advertise?.value, scheme: scheme, &problems)
+        control = ControlPortDraft(fields, nodeAddress: server.advertise?.value, scheme: scheme, &problems)
         peerListen = ServerDraft.readListenAddress("peer_listen", fields, &problems)
         peerAdvertise = ServerDraft.readAdvertisedAddress(
             "peer_advertise", for: peerListen, "peer_listen", fields, &problems)

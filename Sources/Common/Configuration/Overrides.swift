@@ -97,17 +97,17 @@ extension Overrides {
         let index = nodeIndex(in: root, &problems)
         for setting in Setting.allCases {
             guard let value = values[setting] else { continue }
-            let node = JSONNode(value: setting.jsonValue(of: value.text), origin: value.origin)
+            let newValue = JSONNode(value: setting.jsonValue(of: value.text), origin: value.origin)
             switch setting.target {
             case .root(let path):
-                root.set(path[...], to: node)
+                root.set(path[...], to: newValue)
             case .node(let path):
-                if let index { root.changeNodes(only: index) { $0.set(path[...], to: node) } }
+                if let index { root.changeNodes(only: index) { $0.set(path[...], to: newValue) } }
             case .redis(let name):
-                if let index { root.changeNodes(only: index) { $0.setInFirstRedisListener(name, to: node) } }
+                if let index { root.changeNodes(only: index) { $0.setInFirstRedisListener(name, to: newValue) } }
             case .allProcesses(let path):
-                if root.hasSeparateController { root.set((["controller"] + path)[...], to: node) }
-                root.changeNodes { $0.set(path[...], to: node) }
+                if root.hasSeparateController { root.set((["controller"] + path)[...], to: newValue) }
+                root.changeNodes { $0.set(path[...], to: newValue) }
             }
         }
     }
@@ -145,11 +145,11 @@ extension JSONNode {
 
     /// Sets a field of the node's first Redis listener, and creates the listener if there is none. A `redis` that is
     /// not an array is left for validation to report.
-    mutating func setInFirstRedisListener(_ name: String, to node: JSONNode) {
-        var list = member("redis") ?? JSONNode(value: .array([]), origin: node.origin)
+    mutating func setInFirstRedisListener(_ name: String, to newValue: JSONNode) {
+        var list = member("redis") ?? JSONNode(value: .array([]), origin: newValue.origin)
         guard case .array(var listeners) = list.value else { return }
-        if listeners.isEmpty { listeners = [JSONNode(value: .object([]), origin: node.origin)] }
-        listeners[0].set([name], to: node)
+        if listeners.isEmpty { listeners = [JSONNode(value: .object([]), origin: newValue.origin)] }
+        listeners[0].set([name], to: newValue)
         list.value = .array(listeners)
         set(["redis"], to: list)
     }
@@ -209,6 +209,6 @@ extension Overrides.Setting {
     }
 
     fileprivate func jsonValue(of text: String) -> JSONNode.Value {
-        self == .allowInsecureNetwork ? JSONNode.Value(flag: text) : .string(text)
+        self == .allowInsecureNetwork ? JSONNode.Value(parsingBoolean: text) : .string(text)
     }
 }

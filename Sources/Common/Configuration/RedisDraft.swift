@@ -14,18 +14,18 @@ struct RedisDraft {
 
     /// Reads the node's `redis` array, and reports invalid entries.
     static func readAll(in fields: Fields, _ problems: inout ProblemLog) -> [RedisDraft] {
-        guard let node = fields.jsonNode("redis") else { return [] }
+        guard let json = fields.jsonNode("redis") else { return [] }
         let path = fields.path(of: "redis")
-        guard case .array(let list) = node.value else {
+        guard case .array(let list) = json.value else {
             problems.report(
-                path, #"expected an array such as [{"listen": "127.0.0.1:6379"}], found \#(node.typeDescription)"#,
-                at: node.origin
+                path, #"expected an array such as [{"listen": "127.0.0.1:6379"}], found \#(json.typeDescription)"#,
+                at: json.origin
             )
             return []
         }
         guard list.count <= maximumListeners else {
             problems.report(
-                path, "expected at most \(maximumListeners) listeners, found \(list.count)", at: node.origin)
+                path, "expected at most \(maximumListeners) listeners, found \(list.count)", at: json.origin)
             return []
         }
         return list.enumerated().compactMap { index, element in
@@ -42,6 +42,7 @@ struct RedisDraft {
         timeout = fields.integer("timeout_ms", in: 100...60_000, default: 1_500, &problems)
     }
 
+    /// The listener's configuration; `nil` if any of its settings is invalid.
     var value: RedisConfiguration? {
         guard let listen, let advertise, let database, let timeout else { return nil }
         return RedisConfiguration(

@@ -11,6 +11,7 @@ package struct AdviceDocument: Codable, Hashable, Sendable {
         /// The node's machine is available, so the node can rejoin as a new member. The operator must stop the node's
         /// process first.
         package static let canReturnAsNew: Condition = "can_return_as_new"
+        /// The node still has its data directory.
         package static let hasDirectory: Condition = "has_directory"
         package static let lostDirectory: Condition = "lost_directory"
         /// The nodes cannot return with their data.

@@ -3,6 +3,7 @@ package struct StateDocument: Codable, Hashable, Sendable {
     package var health: HealthDocument
     package var nodes: [NodeDocument]
     package var partitions: [PartitionsDocument.Partition]
+    /// The repairs, drains and rebalancing that are in progress.
     package var work: [PartitionsDocument.Work]
 
     package init(health: HealthDocument, nodes: NodesDocument, partitions: PartitionsDocument) {

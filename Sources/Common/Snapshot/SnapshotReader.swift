@@ -7,7 +7,7 @@ public struct SnapshotReader {
     public let head: SnapshotHead
     private let input: FrameReader
     private var frameNumber: UInt64 = 1
-    private var counts = SnapshotEnd()
+    private var totals = SnapshotEnd()
     /// The summary at the snapshot's end; `nil` until it has been reached and verified.
     public private(set) var end: SnapshotEnd?
 
@@ -42,13 +42,13 @@ public struct SnapshotReader {
         switch kind {
         case SnapshotFormat.FrameKind.records:
             let records = try SnapshotReader.decodeRecords(payload)
-            for entry in records { counts.addToTotals(entry.key, entry.record) }
+            for entry in records { totals.addToTotals(entry.key, entry.record) }
             return records
         case SnapshotFormat.FrameKind.end:
             let trailer = try SnapshotReader.decode(SnapshotEnd.self, payload, "trailer")
-            guard trailer == counts else {
+            guard trailer == totals else {
                 throw SnapshotReader.corruption(
-                    "its content (\(counts.records) records) does not match its trailer (\(trailer.records) records)")
+                    "its content (\(totals.records) records) does not match its trailer (\(trailer.records) records)")
             }
             guard try input.isAtEnd() else { throw SnapshotReader.corruption("unexpected data follows the trailer") }
             end = trailer

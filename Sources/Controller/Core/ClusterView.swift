@@ -46,8 +46,8 @@ struct ClusterView {
     }
 
     /// Whether the name is that of a configured node that has never joined, or of a node that a recovery has dropped.
-    func isAwaited(_ name: String) -> Bool {
-        state.node(named: name) == nil && (settings.nodes.contains(name) || clusterMap?.dropped(named: name) != nil)
+    func isKnownNonMember(_ name: String) -> Bool {
+        state.node(named: name) == nil && (settings.nodes.contains(name) || clusterMap?.droppedNode(named: name) != nil)
     }
 
     /// Whether the node was added with `kv node --join`, as opposed to being listed in the configuration. The launch

@@ -62,7 +62,7 @@ package final class ControllerCore {
         massFailures = MassFailureMonitor(store: store)
         scheduler = MoveScheduler(settings: settings, store: store)
         tracker = MoveTaskTracker(store: store, monitor: monitor, clock: clock)
-        healthHistory = HealthHistory(settings, lastMapChange: store.clusterMap, now: clock.monotonic())
+        healthHistory = HealthHistory(settings, storedMap: store.clusterMap, now: clock.monotonic())
         guard let map = store.clusterMap else {
             store.events.log(.controllerStarted, .info, "The controller started with an empty state", code: .firstStart)
             return
@@ -172,7 +172,7 @@ package final class ControllerCore {
     package func flush() { store.flush() }
 
     private func plannerInput(now: Int) -> MovePlanner.Input? {
-        let isHalted = massFailures.alarm.isRaised || !monitor.detector.exemptNodes.isEmpty
+        let isHalted = massFailures.alarm.isRaised || !monitor.detector.knownRunningNodes.isEmpty
         return scheduler.input(
             view, isHalted: isHalted, yielding: leadershipTransfers.transferringNodes(view), now: now)
     }
@@ -210,7 +210,7 @@ package final class ControllerCore {
     package func remove(_ name: String, afterStop: Bool = false) throws(ControllerError) {
         // A node that a recovery has dropped may be running a separate copy of the cluster. Removing that node would
         // end the contact through which that copy learns about this cluster.
-        guard !view.isAwaited(name) || !gatekeeper.foreignProcesses.divergedNames(view).contains(name) else {
+        guard !view.isKnownNonMember(name) || !gatekeeper.foreignProcesses.divergedNames(view).contains(name) else {
             throw ControllerError(
                 .conflict,
                 "Cannot remove \(name): it is running, and has continued the cluster apart from this controller. "
@@ -231,7 +231,7 @@ package final class ControllerCore {
         -> JoinDocument
     {
         let id: UInt64 = .random(in: 1...UInt64(Int64.max), using: &random)
-        return try monitor.invitations.invite(name, id: id, seconds: seconds, kind: kind)
+        return try monitor.invitations.invite(name, id: id, ttlSeconds: seconds, kind: kind)
     }
 
     func tokens() throws(ControllerError) -> TokensDocument { try tokenDistributor.document(view) }
@@ -271,11 +271,11 @@ package final class ControllerCore {
 
     func note(_ standbyContext: StandbyContext) {
         monitor.standbyContext = standbyContext
-        monitor.setExemptNodes(standbyContext.runningNodes)
+        monitor.setKnownRunningNodes(standbyContext.runningNodes)
     }
 
     func note(controlPort port: ControlPortMonitor, of node: NodeInfo) {
-        monitor.setExemptNodes(port.exemptPeers)
+        monitor.setKnownRunningNodes(port.exemptPeers)
         hostProblems.record(unreachable: node, from: port.blockedPeers.map(view.name), events: store.events)
     }
 
@@ -295,7 +295,7 @@ package final class ControllerCore {
         massFailures = MassFailureMonitor(store: store)
         scheduler = MoveScheduler(settings: view.settings, store: store)
         tracker = MoveTaskTracker(store: store, monitor: monitor, clock: clock)
-        healthHistory = HealthHistory(view.settings, lastMapChange: clusterMap, now: now)
+        healthHistory = HealthHistory(view.settings, storedMap: clusterMap, now: now)
         return document
     }
 
@@ -309,7 +309,7 @@ package final class ControllerCore {
         let assessment = Assessment(view, plannedChanges)
         let (nodes, partitions) = (nodesReport.nodes(), partitions(assessment))
         let report = HealthReport(
-            view: view, wall: clock.wall(), changes: plannedChanges, assessment: assessment,
+            view: view, wallMilliseconds: clock.wall(), changes: plannedChanges, assessment: assessment,
             admission: gatekeeper.admission,
             bootstrap: gatekeeper.bootstrap, foreignProcesses: gatekeeper.foreignProcesses,
             recovery: gatekeeper.recovery,

@@ -41,7 +41,7 @@ public struct ControllerSettings: Hashable, Sendable {
     package var firstControlAddress = ""
     /// Whether it is certain that these nodes never belonged to an earlier cluster, as in a test on ports that were
     /// just reserved. The node that creates the cluster then need not wait for heartbeats from an earlier cluster.
-    package var hasNoPredecessor = false
+    package var hasNoEarlierCluster = false
     /// Whether the configuration requests that no two replicas of a partition share a zone. `ClusterView.isolatesZones`
     /// tells whether that is in effect.
     package var isolatesZones: Bool = false
@@ -78,5 +78,5 @@ enum ControllerMode: Hashable, Sendable {
     /// In the first configured node, to create the cluster. This mode ends when the first map exists.
     case founding
     /// In any node while the system partition has no leader. A controller in this mode can only recover the cluster.
-    case standIn
+    case standby
 }

@@ -82,7 +82,7 @@ struct ClusterEndpoints {
         }
         var recovery = RecoveryRequest(
             acceptsLoss: try query.boolean("accept_loss") ?? false, restored: try names("restored"),
-            isRehearsal: request.method != .post)
+            isDryRun: request.method != .post)
         (recovery.included, recovery.excluded) = (try names("include"), try names("exclude"))
         (recovery.stopped, recovery.plan) = (try names("stopped"), try query.text("plan"))
         guard Set(recovery.included).isDisjoint(with: recovery.excluded) else {

@@ -21,7 +21,7 @@ struct ControllerForwarder: Sendable {
     private struct ControllerMoved: Error {}
 
     let service: any ControllerService
-    let passThrough: RequestProxy
+    let proxy: RequestProxy
 
     func forwarding(_ route: Route) -> Route { route.withMiddleware { try await respond($0, $1) } }
 
@@ -68,7 +68,7 @@ struct ControllerForwarder: Sendable {
         case .here, .retired: return nil
         case .at, .unknown: break
         }
-        if request.path == "/health" { return try await passThrough.respond(request, .single) }
+        if request.path == "/health" { return try await proxy.respond(request, .standard) }
         guard request.path == "/map" else { return nil }
         do {
             return try await localEndpoint(request)
@@ -99,7 +99,7 @@ struct ControllerForwarder: Sendable {
             switch location {
             case .here, .unknown: return nil
             case .retired(let nodes):
-                return try await passThrough.dispatch(makeCall(request, location, nil), anyOf: nodes)
+                return try await proxy.dispatch(makeCall(request, location, nil), anyOf: nodes)
             case .at(let address):
                 let response = try await send(
                     makeCall(request, location, mark), to: address,
@@ -152,16 +152,16 @@ struct ControllerForwarder: Sendable {
             defer { group.cancelAll() }
             group.addTask {
                 do {
-                    return try await passThrough.dispatch(call, anyOf: [NodeEndpoint(name: address, address: address)])
+                    return try await proxy.dispatch(call, anyOf: [NodeEndpoint(name: address, address: address)])
                 } catch let problem as Problem where ["node_unreachable", "timeout"].contains(problem.code) {
                     return nil
                 }
             }
-            if call.isRead, let isObsolete = call.hasControllerMoved {
+            if call.isRead, let hasControllerMoved = call.hasControllerMoved {
                 group.addTask {
                     repeat {
                         try await Task.sleep(for: Self.pollInterval)
-                    } while await !isObsolete() && deadline.map({ .now < $0 }) != false
+                    } while await !hasControllerMoved() && deadline.map({ .now < $0 }) != false
                     return nil
                 }
             }

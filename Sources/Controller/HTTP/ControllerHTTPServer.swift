@@ -59,10 +59,10 @@ public struct ControllerHTTPServer: Service {
     public func run() async throws {
         let streams = EventStreams(limit: maximumStreams)
         let caller = NodeCaller(eventLoopGroup, security, streams: streams)
-        let passThrough = RequestProxy(service: service, caller: caller, bodyLimits: bodyLimits)
+        let proxy = RequestProxy(service: service, caller: caller, bodyLimits: bodyLimits)
         let server = HTTPServer(
             host: host, port: port, limits: limits, hosts: hosts, security: security,
-            routes: Routes(service, passThrough, StateStreams(service: service, streams: streams)),
+            routes: Routes(service, proxy, StateStreams(service: service, streams: streams)),
             eventLoopGroup: eventLoopGroup, logger: logger,
             clusterID: { [service] in await service.clusterID() },
             certificateGate: CertificateGate(

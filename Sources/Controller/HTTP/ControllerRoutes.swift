@@ -8,24 +8,24 @@ internal import KVSecurity
 
 extension Routes {
     /// The routes of a controller: its own, and those that it forwards to nodes.
-    init(_ service: any ControllerService, _ passThrough: RequestProxy, _ streams: StateStreams) {
+    init(_ service: any ControllerService, _ proxy: RequestProxy, _ streams: StateStreams) {
         let operatorAccess = RequiredAccess.read(otherMethods: .admin)
         func forwardedRoute(
             _ path: StaticString, _ policy: ForwardingPolicy, label: String = "forwarded",
             access: RequiredAccess = .read(otherMethods: .write), inputs: RouteInputs.Table = [.get: []]
         ) -> Route {
-            Route(path, label: label, access: access, inputs: inputs) { try await passThrough.respond($0, policy) }
+            Route(path, label: label, access: access, inputs: inputs) { try await proxy.respond($0, policy) }
         }
         let (cluster, nodes) = (ClusterEndpoints(service: service), NodeEndpoints(service: service))
-        let forwarder = ControllerForwarder(service: service, passThrough: passThrough)
+        let forwarder = ControllerForwarder(service: service, proxy: proxy)
         let routes: [Route] = [
-            forwardedRoute("/kv/*", .single, inputs: RouteInputs.keyRoute),
-            forwardedRoute("/keys", .single, inputs: RouteInputs.keysRoute),
-            forwardedRoute("/count", .scan), forwardedRoute("/ttl/*", .single, inputs: RouteInputs.ttlRoute),
-            forwardedRoute("/replicas", .single), forwardedRoute("/session", .single, inputs: [.post: .body]),
-            forwardedRoute("/backup", .single), forwardedRoute("/backup/page", .single),
-            forwardedRoute("/backup/report", .single, access: .read(otherMethods: .read), inputs: [.post: []]),
-            forwardedRoute("/restore/floor", .single, inputs: [.post: []]),
+            forwardedRoute("/kv/*", .standard, inputs: RouteInputs.keyRoute),
+            forwardedRoute("/keys", .standard, inputs: RouteInputs.keysRoute),
+            forwardedRoute("/count", .scan), forwardedRoute("/ttl/*", .standard, inputs: RouteInputs.ttlRoute),
+            forwardedRoute("/replicas", .standard), forwardedRoute("/session", .standard, inputs: [.post: .body]),
+            forwardedRoute("/backup", .standard), forwardedRoute("/backup/page", .standard),
+            forwardedRoute("/backup/report", .standard, access: .read(otherMethods: .read), inputs: [.post: []]),
+            forwardedRoute("/restore/floor", .standard, inputs: [.post: []]),
             // Nodes check the permissions for each operation.
             forwardedRoute("/batch", .batch, access: .read(otherMethods: .read), inputs: [.post: .body]),
             forwardedRoute("/txn", .transaction, access: .read(otherMethods: .read), inputs: [.post: .body]),

@@ -44,6 +44,8 @@ package struct EmbeddedService: ControllerService {
 
     package var standby: StandbyController? { controller.standby }
 
+    /// This node's name (`origin`), and the control addresses of the connected peers, which may be able to relay a
+    /// request to the controller.
     package var relays: (origin: String, peers: [NodeEndpoint])? {
         let status: SystemStatus = directory.status
         let connectedPeers: [NodeInfo] = (status.map?.nodes ?? []).filter { status.connectedPeers.contains($0.id) }
@@ -111,7 +113,7 @@ package struct EmbeddedService: ControllerService {
     package func snapshot() async -> StateDocument {
         let active = await alreadyActiveController()
         guard let source = active == nil ? await controller.standby.controller() : active else {
-            return emptyState(await controller.foundingStatus(member: directory.addressOfNodeWithMap))
+            return emptyState(await controller.foundingStatus(memberAddress: directory.addressOfNodeWithMap))
         }
         var state = await source.snapshot()
         if active != nil { state.health.active = localNode.name }

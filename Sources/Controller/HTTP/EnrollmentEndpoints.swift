@@ -33,7 +33,7 @@ struct EnrollmentEndpoints {
             return try JSON.response(BootstrapDocument(waiting: waiting), status: .accepted)
         }
         let progress: BootstrapProgress = try await service.bootstrap()
-        request.audit?.isRepetition = progress.wasAllowed
+        request.audit?.isRepetition = progress.wasAlreadyAllowed
         return try JSON.response(BootstrapDocument(waiting: progress.obstacle), status: .accepted)
     }
 
@@ -111,6 +111,7 @@ struct EnrollmentEndpoints {
         return try JSON.response(document)
     }
 
+    /// Throws if the cluster does not use tokens. Only then does a request have the grant `.everything`.
     private func requireSecurity(_ request: RequestContext) throws(Problem) {
         guard request.grant == .everything else { return }
         throw Problem(

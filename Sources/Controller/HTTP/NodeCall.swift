@@ -36,7 +36,7 @@ struct NodeCall: Sendable {
         isStream = policy.isStream
         processingTime = policy.isScan ? target.timeout / 5 : .zero
         method = request.method
-        let operations = policy.listsOperations ? NodeCall.operationKinds(in: body) : nil
+        let operations = policy.hasOperationList ? NodeCall.operationKinds(in: body) : nil
         isRead = method == .get || method == .head || operations?.hasOthers == false
         hasGets = operations?.hasGets == true
         streamsResults = operations != nil && target.requestsStream
@@ -101,7 +101,7 @@ extension NodeCall {
         let isRecovery = request.path == "/recover"
         let streamsEvents = request.path == "/events" && AcceptList(request.headers[.accept]).lists("text/event-stream")
         let policy: ForwardingPolicy =
-            isRecovery ? .recovery : streamsEvents || request.path == "/stream" ? .stream : .single
+            isRecovery ? .recovery : streamsEvents || request.path == "/stream" ? .stream : .standard
         self.init(request, try ForwardedTarget(request, selectsNode: false), body, policy)
         self.hasControllerMoved = hasControllerMoved
         if let mark {

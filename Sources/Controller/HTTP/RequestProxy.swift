@@ -45,10 +45,10 @@ final class RequestProxy: Sendable {
         let body = try await request.body.collect(upTo: bodyLimit(of: request))
         let call = NodeCall(request, target, body, policy)
         // Check the memory for the response now, because a write can no longer be rejected once it is forwarded.
-        if !call.isRead, call.hasGets, !request.lease.hasSpace() { throw Problem.responseMemoryExhausted }
+        if !call.isRead, call.hasGets, !request.responseLease.hasSpace() { throw Problem.responseMemoryExhausted }
         let response = try await dispatch(call, nodes)
         request.audit?.isForwarded = true
-        if call.isRead { try request.lease.require(response.body.contentLength ?? 0) }
+        if call.isRead { try request.responseLease.require(response.body.contentLength ?? 0) }
         return response
     }
 

@@ -101,7 +101,7 @@ private struct Rebalancer {
 
     mutating func spreadOverZones() {
         for partition in memberSets.indices where usesTooFewZones(memberIndexes[partition]) {
-            while let (old, new) = moveToBetterZone(for: partition) { replace(old, by: new, in: partition) }
+            while let (old, new) = findMoveToBetterZone(for: partition) { replace(old, by: new, in: partition) }
         }
     }
 
@@ -111,7 +111,7 @@ private struct Rebalancer {
     }
 
     /// Finds a replica move that spreads the partition over more zones; `nil` if there is none.
-    private func moveToBetterZone(for partition: Int) -> (old: Int, new: Int)? {
+    private func findMoveToBetterZone(for partition: Int) -> (old: Int, new: Int)? {
         let members = memberIndexes[partition]
         // Replace the most loaded member that shares a zone with another member, preferably a follower.
         let crowded = indexedNodes.zones.mostCrowded(
@@ -119,7 +119,7 @@ private struct Rebalancer {
         let leader = memberSets[partition].first.flatMap(indexedNodes.index)
         let followers = crowded.nodes.filter { $0 != leader }
         let old = indexedNodes.sortedByLoad(followers.isEmpty ? crowded.nodes : followers) { -replicaCounts[$0] }.first
-        guard let old, let new = indexedNodes.bestAddition(to: members, load: replicaCounts),
+        guard let old, let new = indexedNodes.bestAddition(to: members, replicaCounts: replicaCounts),
             new.overlap < crowded.overlap
         else {
             return nil

@@ -137,7 +137,7 @@ public enum Assignment {
         excluding excluded: [NodeID], _ kept: [NodeID], indexedNodes: IndexedNodes, replicaCounts: [Int]
     ) -> Int? {
         indexedNodes.bestAddition(
-            to: kept.compactMap(indexedNodes.index), load: replicaCounts,
+            to: kept.compactMap(indexedNodes.index), replicaCounts: replicaCounts,
             excluding: excluded.compactMap(indexedNodes.index))?.node
     }
 }

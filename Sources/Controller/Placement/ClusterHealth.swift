@@ -108,9 +108,9 @@ package struct ClusterHealth: Sendable {
             nodes[node]?.isUp == true ? allMembers.filter { nodes[$0]?.isUp == true && areLinked($0, node) } : []
         }
         // A leader that is connected to a read quorum remains the leader, even if another node has better links.
-        let followers: [NodeID] = leader?.node.map(reachableMembers) ?? []
-        let hasLeader: Bool = membership.isReadQuorum(followers, policy: policy)
-        let quorums: [[NodeID]] = (hasLeader ? [followers] : allMembers.map(reachableMembers))
+        let reachableFromLeader: [NodeID] = leader?.node.map(reachableMembers) ?? []
+        let hasLeader: Bool = membership.isReadQuorum(reachableFromLeader, policy: policy)
+        let quorums: [[NodeID]] = (hasLeader ? [reachableFromLeader] : allMembers.map(reachableMembers))
             .map { $0.filter { nodes[$0]?.isStalled == false } }
             .filter {
                 hasLeader ? membership.isWriteQuorum($0, policy: policy) : membership.canWork(with: $0, policy: policy)
@@ -161,9 +161,9 @@ package struct ClusterHealth: Sendable {
         return Tolerance(
             nodeFailures: max(0, allMargins.map(\.spareCount).min() ?? 0),
             zoneFailures: zoneLevels.first.map { zones in
-                allMargins.map { set in
-                    var remainingSpare: Int = set.spareCount
-                    return Self.zoneSizes(of: set.voters, in: zones).prefix { zone in
+                allMargins.map { margin in
+                    var remainingSpare: Int = margin.spareCount
+                    return Self.zoneSizes(of: margin.voters, in: zones).prefix { zone in
                         remainingSpare -= zone.count
                         return remainingSpare >= 0
                     }.count
@@ -174,12 +174,13 @@ package struct ClusterHealth: Sendable {
     /// The innermost zone whose failure would leave the partition without a quorum, although the failure of a single
     /// node would not.
     package func criticalZone(_ index: Int) -> String? {
-        guard !zoneLevels.isEmpty, case let sets = margins(index), sets.allSatisfy({ $0.spareCount > 0 }) else {
+        guard !zoneLevels.isEmpty, case let allMargins = margins(index), allMargins.allSatisfy({ $0.spareCount > 0 })
+        else {
             return nil
         }
         for zones in zoneLevels.reversed() {
-            for set in sets {
-                if let zone = Self.zoneSizes(of: set.voters, in: zones).first, zone.count > set.spareCount {
+            for margin in allMargins {
+                if let zone = Self.zoneSizes(of: margin.voters, in: zones).first, zone.count > margin.spareCount {
                     return zone.name
                 }
             }

@@ -60,7 +60,7 @@ public struct FailureDetector: Sendable {
     public let limits: Limits
     /// The nodes that are known to be running, but whose heartbeats cannot reach the controller. Missing heartbeats
     /// make these nodes suspect, but not down.
-    package var exemptNodes: Set<NodeID> = []
+    package var knownRunningNodes: Set<NodeID> = []
     private var entries: [NodeID: Status] = [:]
     /// For each node that may be stopping, the time of the call of `expectStop`.
     private var expectedStops: [NodeID: Int] = [:]
@@ -137,7 +137,7 @@ public struct FailureDetector: Sendable {
             }
             let heartbeatAge = now - entry.lastHeartbeatAt
             if entry.condition.isLive {
-                if heartbeatAge >= limits.failAfter, !exemptNodes.contains(node) {
+                if heartbeatAge >= limits.failAfter, !knownRunningNodes.contains(node) {
                     entry.condition = .down
                     entry.changedAt = now
                     changes.append(.failed(node, silentFor: heartbeatAge, isFailing: false))

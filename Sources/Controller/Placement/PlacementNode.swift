@@ -83,8 +83,8 @@ struct IndexedNodes {
     /// Whether moving one replica from `old` to `new` brings both nodes closer to their weighted shares. With equal
     /// weights, that is the case if `old` has at least two more replicas than `new`. Repeating such moves terminates,
     /// and yields the shares of Webster's apportionment method.
-    func improvesBalance(_ load: [Int], from old: Int, to new: Int) -> Bool {
-        isLighterLoad(2 * load[new] + 1, of: new, than: 2 * load[old] - 1, of: old)
+    func improvesBalance(_ counts: [Int], from old: Int, to new: Int) -> Bool {
+        isLighterLoad(2 * counts[new] + 1, of: new, than: 2 * counts[old] - 1, of: old)
     }
 
     /// Whether zone isolation forbids adding the node to `members`. The member `leaving` is ignored.
@@ -94,7 +94,9 @@ struct IndexedNodes {
 
     /// Returns the best node for another replica: the node with the least zone overlap with `members`, and among those,
     /// the node with the fewest replicas for its weight.
-    func bestAddition(to members: [Int], load: [Int], excluding excluded: [Int] = []) -> (node: Int, overlap: Int)? {
+    func bestAddition(to members: [Int], replicaCounts: [Int], excluding excluded: [Int] = []) -> (
+        node: Int, overlap: Int
+    )? {
         var best: (node: Int, overlap: Int)?
         for node in nodes.indices
         where nodes[node].acceptsReplicas && !members.contains(node) && !excluded.contains(node) {
@@ -102,7 +104,7 @@ struct IndexedNodes {
             let overlap = zones.overlap(of: node, with: members)
             if let best {
                 let isLighter = isLighterLoad(
-                    2 * load[node] + 1, of: node, than: 2 * load[best.node] + 1, of: best.node)
+                    2 * replicaCounts[node] + 1, of: node, than: 2 * replicaCounts[best.node] + 1, of: best.node)
                 guard overlap == best.overlap ? isLighter : overlap < best.overlap else { continue }
             }
             best = (node, overlap)

@@ -177,7 +177,7 @@ struct PlannerPass {
 
     /// The quorum sizes for the partition's next move; `nil` keeps the current ones.
     private func quorum(for partition: Int) -> Quorum? {
-        shortage.keepsQuorum(of: partition, partitions[partition], policy: input.policy) ? nil : input.quorum
+        shortage.mustKeepQuorumSizes(of: partition, partitions[partition], policy: input.policy) ? nil : input.quorum
     }
 
     private func rebuild(of partition: Int) -> ReplicaRebuild {
@@ -219,9 +219,9 @@ struct PlannerPass {
         func candidates(_ requestedReason: MovePlanner.Reason) -> [(live: Int, partition: Int)] {
             partitions.indices.compactMap { partition in
                 let current = partitions[partition]
-                let isResized = quorum(for: partition).map { $0 != current.quorum } ?? false
+                let changesQuorumSizes = quorum(for: partition).map { $0 != current.quorum } ?? false
                 guard !current.isJoint, !hasStep[partition],
-                    isResized || Set(targets[partition]) != Set(current.members)
+                    changesQuorumSizes || Set(targets[partition]) != Set(current.members)
                 else { return nil }
                 let needsRepair =
                     current.members.contains(where: isLost) || targets[partition].count > current.members.count

@@ -67,15 +67,15 @@ public struct RecoveryPlan: Hashable, Sendable {
             // respond.
             let intactNodes: [NodeID] = reporters.map(\.node.id).filter { health.isIntact($0, in: index) }
             let quorum = newestMemberships.first?.quorum ?? newestMap.unsizedPolicy.quorum
-            let survivors: ClusterHealth.SurvivingData? =
+            let survivingData: ClusterHealth.SurvivingData? =
                 isSuperseded ? .uncertain : newestMemberships.map { health.survivingData(of: $0, in: index) }.max()
-            if survivors == .quorum {
+            if survivingData == .quorum {
                 partitions.append(
                     Self.membershipWithQuorum(
                         newestMemberships, epoch: epoch, quorum: quorum, intactNodes: intactNodes, restored: restored))
                 continue
             }
-            if survivors == .complete {
+            if survivingData == .complete {
                 partitionsWithoutQuorum.append(index)
                 // Also list the restored nodes, because the machine from which a restored directory was copied may
                 // still be running.
@@ -159,8 +159,8 @@ public struct RecoveryPlan: Hashable, Sendable {
         let nodes = members + previous.filter { !members.contains($0) }
         let joined = nodes.map { node in
             let isRestored = restored.contains(node)
-            let reportedMemberships = newestMemberships.compactMap { $0.joinEpoch(of: node) }.min() ?? 0
-            return Membership.Joined(node: node, epoch: isRestored ? epoch : reportedMemberships)
+            let joinEpoch = newestMemberships.compactMap { $0.joinEpoch(of: node) }.min() ?? 0
+            return Membership.Joined(node: node, epoch: isRestored ? epoch : joinEpoch)
         }
         return Membership(
             epoch: epoch, members: members, previous: previous, joined: joined, quorum: quorum,
@@ -176,9 +176,9 @@ public struct RecoveryPlan: Hashable, Sendable {
     ) -> Membership {
         let previous: [NodeID] = responded.intersection(newestMemberships.flatMap(\.everyone)).sorted()
         let joined: [Membership.Joined] = Set(members + previous).map { node in
-            let known: UInt64? =
+            let knownJoinEpoch: UInt64? =
                 intactNodes.contains(node) ? newestMemberships.compactMap { $0.joinEpoch(of: node) }.min() : nil
-            return Membership.Joined(node: node, epoch: known ?? epoch)
+            return Membership.Joined(node: node, epoch: knownJoinEpoch ?? epoch)
         }
         return Membership(
             epoch: epoch, members: members, previous: previous, joined: joined, quorum: quorum,

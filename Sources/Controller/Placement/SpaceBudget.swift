@@ -53,7 +53,7 @@ package struct SpaceShortage: Hashable, Sendable {
     /// Whether the partition must keep its current quorum sizes, because there is no space for the additional replicas
     /// that a new policy requires. With larger quorums but no additional replicas, the partition would survive fewer
     /// failures.
-    package func keepsQuorum(of partition: Int, _ membership: Membership, policy: ReplicationPolicy) -> Bool {
+    package func mustKeepQuorumSizes(of partition: Int, _ membership: Membership, policy: ReplicationPolicy) -> Bool {
         partitions.contains(partition) && membership.members.count < policy.replicas
     }
 }

@@ -35,10 +35,10 @@ package struct LeftBehind: Hashable, Sendable, Codable {
 }
 
 extension ClusterMap {
-    /// The maximum length of `dropped`. Beyond it, the oldest entries are discarded.
+    /// The maximum length of `droppedNode`. Beyond it, the oldest entries are discarded.
     package static let maximumDropped = 64
 
-    package func dropped(named name: String) -> NodeInfo? { dropped?.first { $0.name == name } }
+    package func droppedNode(named name: String) -> NodeInfo? { dropped?.first { $0.name == name } }
 
     /// Removes a node from `dropped`, so that the cluster stops contacting that node.
     package mutating func removeDropped(_ name: String) {
@@ -53,16 +53,17 @@ extension ClusterMap {
 
     /// Whether the heartbeat's sender is not in this map, and has taken part in a recovery that dropped a node of this
     /// map.
-    package func isDropped(by heartbeat: Heartbeat) -> Bool {
+    package func containsNodeDropped(by heartbeat: Heartbeat) -> Bool {
         heartbeat.cluster == cluster && node(heartbeat.node) == nil
             && heartbeat.dropped?.contains { node($0) != nil } == true
     }
 
     /// Whether the heartbeat's sender belongs to a diverged branch of this cluster, which may have accepted writes.
     package func hasDiverged(from heartbeat: Heartbeat) -> Bool {
-        guard hasDropped(heartbeat) else { return isDropped(by: heartbeat) }
+        guard hasDropped(heartbeat) else { return containsNodeDropped(by: heartbeat) }
         let lastKnownBoot: UInt64 = dropped?.first { $0.id == heartbeat.node }?.boot ?? 0
-        return heartbeat.isServing == true || heartbeat.servedBoot ?? 0 > lastKnownBoot || isDropped(by: heartbeat)
+        return heartbeat.isServing == true || heartbeat.servedBoot ?? 0 > lastKnownBoot
+            || containsNodeDropped(by: heartbeat)
     }
 
     /// Whether to trust a heartbeat's claim that a recovery has dropped a node of this map. The sender must be a member

@@ -127,9 +127,9 @@ public struct CRC32C: Sendable {
     private static func updateWithWord(_ crc: UInt32, _ word: UInt64, _ tables: UnsafeBufferPointer<UInt32>) -> UInt32 {
         let mixed = word ^ UInt64(crc)
         var result: UInt32 = 0
-        for lane in 0..<8 {
-            let byte = Int(truncatingIfNeeded: mixed >> (UInt64(lane) * 8)) & 0xFF
-            result ^= tables[(7 - lane) << 8 | byte]
+        for byteIndex in 0..<8 {
+            let byte = Int(truncatingIfNeeded: mixed >> (UInt64(byteIndex) * 8)) & 0xFF
+            result ^= tables[(7 - byteIndex) << 8 | byte]
         }
         return result
     }

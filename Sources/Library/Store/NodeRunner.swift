@@ -67,11 +67,11 @@ final class NodeRunner: Sendable {
     /// they protect has ended.
     private func waitForLocksAndSessions() async {
         let deadline: ContinuousClock.Instant = .now + Self.gracePeriod
-        while frontEnd.holders.count > 0, frontEnd.listener != nil {
+        while frontEnd.holderCounter.count > 0, frontEnd.listener != nil {
             guard ContinuousClock.now < deadline else {
                 return logger.warning(
                     "stopping while locks or sessions are in use; they remain until their TTL ends",
-                    metadata: ["count": "\(frontEnd.holders.count)"])
+                    metadata: ["count": "\(frontEnd.holderCounter.count)"])
             }
             guard await RetryBudget.sleepUnlessCancelled(.milliseconds(5)) else { return }
         }

@@ -100,10 +100,10 @@ public final class StoreNode: Service {
     }
 
     /// Creates a node from `description`.
-    /// - Parameter hasNoPredecessor: whether it is certain that the nodes never belonged to an earlier cluster. See
-    ///   `ControllerSettings.hasNoPredecessor`.
+    /// - Parameter hasNoEarlierCluster: whether it is certain that the nodes never belonged to an earlier cluster. See
+    ///   `ControllerSettings.hasNoEarlierCluster`.
     package convenience init(
-        _ description: NodeDescription, hasNoPredecessor: Bool = false, logger: Logger
+        _ description: NodeDescription, hasNoEarlierCluster: Bool = false, logger: Logger
     ) throws(Failure) {
         let backends = try Self.backends(adding: description.backend.factory.map { [$0] } ?? [])
         var composed = try description.makeConfiguration()
@@ -112,7 +112,7 @@ public final class StoreNode: Service {
         do { cluster = try composed.load(knownBackends: backends) } catch { throw NodeDescription.failure(error) }
         try self.init(
             description.name, in: cluster, text: composed.text, backends: backends,
-            hasNoPredecessor: hasNoPredecessor, logger: logger)
+            hasNoEarlierCluster: hasNoEarlierCluster, logger: logger)
     }
 
     /// Creates a node that a configuration file defines. It reads the file, and opens nothing else yet.
@@ -139,14 +139,14 @@ public final class StoreNode: Service {
 
     private init(
         _ name: String, in cluster: ClusterConfiguration, text: String, backends: [BackendFactory],
-        hasNoPredecessor: Bool = false, logger: Logger
+        hasNoEarlierCluster: Bool = false, logger: Logger
     ) throws(Failure) {
         guard let node = cluster.node(named: name) else { throw .unknownNode(name, among: cluster.nodes.map(\.name)) }
         var logger = logger
         logger[metadataKey: "kv.node"] = "\(name)"
         self.name = name
         configurationJSON = text
-        frontEnd = LocalFrontEnd(nodeName: name, hasNoPredecessor: hasNoPredecessor)
+        frontEnd = LocalFrontEnd(nodeName: name, hasNoEarlierCluster: hasNoEarlierCluster)
         store = StoreClient(LocalConnection(frontEnd: frontEnd, timeout: .seconds(10)))
         let assembly = NodeAssembly(
             cluster: cluster, configuration: node, owner: .host(frontEnd), logger: logger, factories: backends)

@@ -95,7 +95,7 @@ public actor TestCluster {
             let description = NodeDescription(
                 name: member.name, backend: backend(directory.appending(path: member.name).path), policy: policy,
                 members: members, settings: settings)
-            return try StoreNode(description, hasNoPredecessor: true, logger: logger)
+            return try StoreNode(description, hasNoEarlierCluster: true, logger: logger)
         }
         store = try StoreClient(members.map { "\($0.host):\($0.port)" })
         self.members = members

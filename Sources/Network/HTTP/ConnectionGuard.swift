@@ -172,13 +172,13 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !isClosing, pendingRejection == nil else { return }
         lastActivityAt = .now()
-        var isHead = false
+        var isStartOfRequest = false
         switch unwrapInboundIn(data) {
         case .head(let head):
             guard head.hasValidHostField else { return reject(.malformedRequest) }
             pendingResponses += 1
             isReceiving = true
-            isHead = true
+            isStartOfRequest = true
             isHTTP10Client = head.version == .http1_0
             closesAfterNextResponse =
                 closesAfterNextResponse || isHTTP10Client || !head.isKeepAlive
@@ -194,7 +194,9 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         case .end: isReceiving = false
         }
         context.fireChannelRead(data)
-        if closesAfterNextResponse, isHead { context.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
+        if closesAfterNextResponse, isStartOfRequest {
+            context.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
+        }
     }
 
     /// Waits briefly for one more request from a recently active client, and calls `closeWithRejection` if none
@@ -233,16 +235,16 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
 
     /// Records a complete request that `FastPathHandler` has received, and that bypasses the parser. Its response must
     /// be written with `send`.
-    func noteRequestArrived(at time: NIODeadline) {
+    func recordRequestArrived(at time: NIODeadline) {
         pendingResponses += 1
         lastActivityAt = time
     }
 
     /// Records that bytes of a request arrived, whether for the fast path or for the parser.
-    func noteBytesArrived() { hasRequestBegun = true }
+    func recordBytesArrived() { hasRequestBegun = true }
 
     /// Records that part of a fast-path request arrived.
-    func noteActivity() {
+    func recordActivity() {
         lastActivityAt = .now()
     }
 

@@ -50,7 +50,7 @@ final class InboundBytesNotifier: ChannelInboundHandler, RemovableChannelHandler
     init(_ connection: ConnectionGuard) { self.connection = connection }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        connection.noteBytesArrived()
+        connection.recordBytesArrived()
         context.fireChannelRead(data)
     }
 }

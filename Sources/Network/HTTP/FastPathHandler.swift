@@ -9,7 +9,7 @@ internal import NIOCore
 ///
 /// Requests that no fast path accepts take the general path, through the parser and Hummingbird. They are forwarded one
 /// at a time as long as it is clear where each ends, so the next request may use the fast path again. The connection
-/// switches to the general path permanently after a request that `RequestHead.find` cannot parse, or that the client
+/// switches to the general path permanently after a request that `RequestHead.parse` cannot parse, or that the client
 /// marks as its last.
 final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
@@ -22,7 +22,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         /// The next bytes are the head of a request.
         case awaitingHead
         case receivingBody(RequestHead)
-        case responding(isHead: Bool)
+        case responding(isHeadMethod: Bool)
         /// A request is being forwarded to the general path, and this many of its bytes remain.
         case forwarding(Int)
         /// All further bytes of the connection go to the general path.
@@ -92,7 +92,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !connection.isClosing else { return }
-        connection.noteBytesArrived()
+        connection.recordBytesArrived()
         var bytes = unwrapInboundIn(data)
         if inputBuffer.readableBytes == 0 {
             inputBuffer = bytes
@@ -122,7 +122,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
             guard inputBuffer.readableBytes > 0, channel?.isWritable == true else { return false }
             return beginRequest(context)
         case .receivingBody(let head):
-            connection.noteActivity()
+            connection.recordActivity()
             guard connection.lastActivityAt - startedAt <= TimeAmount(serverState.limits.bodyTimeout) else {
                 rejectSlowBody(head)
                 return false
@@ -152,7 +152,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         do throws(RequestHead.NeedsGeneralParser) {
             let limits = serverState.limits
             let lengthLimit = min(Self.maximumHeadLength, limits.maximumHeaderFieldLength)
-            parsedHead = try RequestHead.find(in: inputBuffer, maximumFields: limits.maximumHeaderCount)
+            parsedHead = try RequestHead.parse(in: inputBuffer, maximumFields: limits.maximumHeaderCount)
             guard parsedHead?.length ?? inputBuffer.readableBytes <= lengthLimit else {
                 throw RequestHead.NeedsGeneralParser()
             }
@@ -209,8 +209,8 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private func respond(
         _ head: RequestHead, _ body: ByteBuffer, at time: NIODeadline, _ context: ChannelHandlerContext
     ) {
-        state = .responding(isHead: head.method == .head)
-        connection.noteRequestArrived(at: time)
+        state = .responding(isHeadMethod: head.method == .head)
+        connection.recordRequestArrived(at: time)
         if head.shouldClose { closesAfterResponse = true }
         requestID = head.requestID ?? serverState.requestIDs.make()
         if case let cost = body.readableBytes * BodyReader.costPerByte, cost > MemoryBudget.exemptBytes {
@@ -224,7 +224,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     private func rejectSlowBody(_ head: RequestHead) {
-        state = .responding(isHead: head.method == .head)
+        state = .responding(isHeadMethod: head.method == .head)
         closesAfterResponse = true
         requestID = head.requestID ?? serverState.requestIDs.make()
         sendResponse(Problem.bodyTooSlow.preparedResponse(requestID: requestID))
@@ -246,13 +246,13 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     private func sendResponse(_ response: PreparedResponse) {
         bodyLease = nil
-        guard case .responding(let isHead) = state, channel?.isActive == true else { return }
+        guard case .responding(let isHeadMethod) = state, channel?.isActive == true else { return }
         // `state` stays `.responding` until `didSend`, so no other request begins while the response is being written.
         // The channel may close during the write, which changes `state`.
         let (shouldClose, status) = (
             closesAfterResponse || serverState.shutdownState.isShuttingDown, response.status.code
         )
-        guard isHead || response.body.count <= BodyPieces.maximumLength && response.nextPart == nil else {
+        guard isHeadMethod || response.body.count <= BodyPieces.maximumLength && response.nextPart == nil else {
             return connection.sendInPieces(response, requestID: requestID, shouldClose: shouldClose) { [self] in
                 // Server shutdown may have begun after the head was sent.
                 if closesAfterResponse, !shouldClose {
@@ -261,7 +261,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
                 didSend(status: status)
             }
         }
-        connection.send(response, requestID: requestID, isHead: isHead, shouldClose: shouldClose)
+        connection.send(response, requestID: requestID, isHead: isHeadMethod, shouldClose: shouldClose)
         didSend(status: status)
     }
 

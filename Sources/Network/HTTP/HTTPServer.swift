@@ -131,7 +131,7 @@ package struct HTTPServer: Service {
         }
         // Release the memory reserved for the response, because `ConnectionGuard` now accounts for the bytes that the
         // client has not read.
-        request.lease.forceResize(to: 0)
+        request.responseLease.forceResize(to: 0)
         serverState.metrics.recordRequest(
             labelIndex: labelIndex, status: response.status.code,
             microseconds: UInt64((NIODeadline.now() - started).nanoseconds / 1_000))
@@ -173,8 +173,8 @@ package struct HTTPServer: Service {
             let length = response.body.contentLength ?? 0
             // Reserve memory for the response. Only a GET can still be rejected for lack of memory here. Other methods
             // may already have changed data, so their endpoints reserve memory beforehand.
-            if request.method == .get { try request.lease.require(length) }
-            request.lease.forceResize(to: length)
+            if request.method == .get { try request.responseLease.require(length) }
+            request.responseLease.forceResize(to: length)
             return response
         } catch let problem as Problem {
             return problem.response(requestID: request.id)

@@ -22,7 +22,7 @@ package struct RequestContext {
     package var loop: any EventLoop { channel.eventLoop }
     package var directStreamWriter: DirectStreamWriter? { DirectStreamWriter(channel) }
     /// The reservation for the response in the server's memory budget.
-    package private(set) var lease: MemoryLease
+    package private(set) var responseLease: MemoryLease
     /// This server's request metrics.
     package let metrics: RequestMetrics
     /// The sender's permissions, set before an endpoint sees the request.
@@ -46,7 +46,7 @@ package struct RequestContext {
         headers = request.head.headerFields
         host = request.head.authority
         metrics = serverState.metrics
-        lease = MemoryLease(serverState.responseBudget)
+        responseLease = MemoryLease(serverState.responseBudget)
         self.id = id
         let target = RequestContext.originForm(request.head.path ?? "")
         if let questionMark = target.utf8.firstIndex(of: UInt8(ascii: "?")) {
@@ -64,7 +64,7 @@ package struct RequestContext {
     mutating func admit(_ grant: Grant, to route: Route, _ serverState: SharedServerState) {
         self.grant = grant
         if let tokenName = grant.readOnlyTokenName {
-            lease = MemoryLease(serverState.responseBudget, readOnlyTokenName: tokenName)
+            responseLease = MemoryLease(serverState.responseBudget, readOnlyTokenName: tokenName)
         }
         guard body.hasUnreadBytes else { return }
         body.lease = MemoryLease(

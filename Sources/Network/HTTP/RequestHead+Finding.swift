@@ -24,7 +24,7 @@ extension RequestHead {
     /// Parses the head at the beginning of `buffer`; `nil` while it is incomplete. Costs one pass over the head.
     /// - Throws: `NeedsGeneralParser` for syntax that this parser does not accept, or for more than `maximumFields`
     ///   fields, which the general parser then rejects.
-    static func find(in buffer: ByteBuffer, maximumFields: Int) throws(NeedsGeneralParser) -> ParsedHead? {
+    static func parse(in buffer: ByteBuffer, maximumFields: Int) throws(NeedsGeneralParser) -> ParsedHead? {
         try buffer.withUnsafeReadableBytes { bytes throws(NeedsGeneralParser) in
             var reader = HeadReader(bytes: bytes, remainingFieldCount: maximumFields)
             return try reader.read()

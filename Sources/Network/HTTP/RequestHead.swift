@@ -38,7 +38,7 @@ package struct RequestHead: Sendable {
         contentLength = request.body.declaredLength ?? 0
     }
 
-    /// Creates a head without header fields. Only `RequestHead.find` uses this, and then adds the fields.
+    /// Creates a head without header fields. Only `RequestHead.parse` uses this, and then adds the fields.
     init(_ method: HTTPRequest.Method, path: String, query: String?) {
         self.method = method
         self.path = path[...]

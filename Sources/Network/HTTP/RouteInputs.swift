@@ -44,8 +44,8 @@ package struct RouteInputs: OptionSet, Sendable {
             "unexpected_body", "this request does not take a body; pass options as query parameters or headers")
     }
 
-    /// Rejects a header that the endpoint would ignore. `RequestHead.find` must keep requests with such headers off the
-    /// fast path.
+    /// Rejects a header that the endpoint would ignore. `RequestHead.parse` must keep requests with such headers off
+    /// the fast path.
     private func check(_ field: HTTPField, isRead: Bool) throws(Problem) {
         switch field.name.canonicalName {
         case "if-match" where contains(.ifMatch), "if-none-match" where contains(.ifNoneMatch): return

@@ -15,6 +15,7 @@ final class SharedServerState: Sendable {
     /// The budget for request bodies from the cluster's own processes. It is separate from `requestBodyBudget`, so that
     /// clients cannot block heartbeats.
     let clusterProcessBodyBudget = MemoryBudget(limit: 16 << 20)
+    /// Limits the share of the server's connections that read-only tokens may use.
     let readOnlyConnectionLimit: ConnectionLimit
     let clusterGuard: ClusterGuard
     let certificateGate: CertificateGate

@@ -23,7 +23,9 @@ package final class MemoryBudget: Sendable {
     package var usedBytes: Int { shares.locked { $0.total } }
     package var rejectionCount: Int { rejectionCounter.load(ordering: .relaxed) }
 
-    fileprivate func add(_ bytes: Int, to heldBytes: Int, for readOnlyTokenName: String?, isForced: Bool) -> Bool {
+    fileprivate func add(_ bytes: Int, alreadyHeld heldBytes: Int, for readOnlyTokenName: String?, isForced: Bool)
+        -> Bool
+    {
         shares.locked { shares in
             guard isForced || shares.admits(readOnlyTokenName, holding: heldBytes) else { return false }
             shares.add(bytes, for: readOnlyTokenName)
@@ -53,7 +55,7 @@ public final class MemoryLease: Sendable {
 
     /// Whether a large reservation would succeed now. If not, the caller must reject its request.
     package func hasSpace() -> Bool {
-        budget.countIfRejected(budget.add(0, to: 0, for: readOnlyTokenName, isForced: false))
+        budget.countIfRejected(budget.add(0, alreadyHeld: 0, for: readOnlyTokenName, isForced: false))
     }
 
     /// Reserves additional bytes; `false` if the budget is exhausted.
@@ -74,7 +76,9 @@ public final class MemoryLease: Sendable {
         reservedBytes.locked { reservedBytes in
             let (bytes, exempt) = (newSize(reservedBytes), MemoryBudget.exemptBytes)
             let (before, after) = (max(0, reservedBytes - exempt), max(0, bytes - exempt))
-            guard before == after || budget.add(after - before, to: before, for: readOnlyTokenName, isForced: isForced)
+            guard
+                before == after
+                    || budget.add(after - before, alreadyHeld: before, for: readOnlyTokenName, isForced: isForced)
             else {
                 return false
             }

@@ -25,13 +25,15 @@ package final class StreamLimit: Sendable {
     package func acquirePermit(for grant: Grant) throws(Exceeded) -> Permit {
         let owner = grant.rights == .admin ? nil : grant.name
         let cause = counts.locked { counts -> String? in
-            let tokenCount = owner.map { counts.byToken[$0, default: 0] } ?? 0
-            guard tokenCount < max(1, limit / 2) else { return "this token has reached its limit of \(tokenCount)" }
+            let streamsOfToken = owner.map { counts.byToken[$0, default: 0] } ?? 0
+            guard streamsOfToken < max(1, limit / 2) else {
+                return "this token has reached its limit of \(streamsOfToken)"
+            }
             guard counts.total < limit - (owner == nil ? 0 : limit / 8) else {
                 return "the server has \(counts.total) open"
             }
             counts.total += 1
-            if let owner { counts.byToken[owner] = tokenCount + 1 }
+            if let owner { counts.byToken[owner] = streamsOfToken + 1 }
             return nil
         }
         if let cause {
@@ -46,16 +48,16 @@ package final class StreamLimit: Sendable {
     /// One open stream. It counts against the limit until the last reference is released, even if the stream is never
     /// written.
     package final class Permit: Sendable {
-        private let streams: StreamLimit
+        private let streamLimit: StreamLimit
         private let owner: String?
 
-        fileprivate init(_ streams: StreamLimit, _ owner: String?) {
-            self.streams = streams
+        fileprivate init(_ streamLimit: StreamLimit, _ owner: String?) {
+            self.streamLimit = streamLimit
             self.owner = owner
         }
 
         deinit {
-            streams.counts.locked { counts in
+            streamLimit.counts.locked { counts in
                 counts.total -= 1
                 guard let owner else { return }
                 let remaining = counts.byToken[owner, default: 1] - 1

@@ -86,7 +86,7 @@ public final class AccessControl: Sendable {
     }
 
     /// Records that no controller has responded to `tokenReport`.
-    package func noteFailedReport() { sources.locked { $0.noteFailedReport() } }
+    package func recordFailedReport() { sources.locked { $0.recordFailedReport() } }
 
     /// Applies the revocations in another node's ledger. New tokens in that ledger are ignored, because only the
     /// controller can determine whether that node may add tokens.

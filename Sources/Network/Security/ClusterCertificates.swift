@@ -139,7 +139,7 @@ public final class ClusterCertificates: Sendable {
                 "a CA \(caExpiresAt < now ? "has expired" : "expires soon"); see `kv security replace-ca --help`",
                 metadata: ["end": "\(caExpiresAt)"])
         }
-        guard expiresAt < now + SecurityDirectory.renewalTime else { return }
+        guard expiresAt < now + SecurityDirectory.renewalWindow else { return }
         warnedAt = now
         let state = expiresAt < now ? "has expired, so peers and clients reject it" : "expires soon"
         logger.warning(

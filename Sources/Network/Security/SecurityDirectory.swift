@@ -26,7 +26,7 @@ public struct SecurityDirectory: Sendable {
     private static let certificateLifetimeDays = 730
     package static let certificateLifetime = TimeInterval(certificateLifetimeDays * 24 * 3_600)
     /// Certificates that expire within this time are renewed, and processes warn about them.
-    public static let renewalTime: TimeInterval = 30 * 24 * 3_600
+    public static let renewalWindow: TimeInterval = 30 * 24 * 3_600
     /// New certificates are backdated by this much, for machines whose clocks are behind this one's.
     private static let backdatingSeconds = 3_600
 
@@ -108,7 +108,7 @@ public struct SecurityDirectory: Sendable {
         try SecretFile.restrictToOwner("\(path)/\(file).key")
     }
 
-    /// Creates a certificate for `member`, unless it has one that is valid for longer than `renewalTime`.
+    /// Creates a certificate for `member`, unless it has one that is valid for longer than `renewalWindow`.
     /// - Parameter renewing: whether to replace a certificate that is not yet due for renewal.
     /// - Returns: whether a certificate was created.
     public func makeCertificate(_ member: Member, renewing: Bool = false) throws(SecurityError) -> Bool {
@@ -179,7 +179,7 @@ public struct SecurityDirectory: Sendable {
     }
 
     private func isValidBeyondRenewalTime(_ certificate: String) throws(SecurityError) -> Bool {
-        let seconds = Int(SecurityDirectory.renewalTime)
+        let seconds = Int(SecurityDirectory.renewalWindow)
         return try openssl.succeeds(["x509", "-checkend", "\(seconds)", "-noout", "-in", certificate])
     }
 

@@ -38,7 +38,7 @@ package struct TokenReplica: Hashable, Sendable, Codable {
         let fileModifiedAt = file.modifiedAt ?? UInt64.max
         // Find the tokens that were deleted or edited. Skip a token if the file predates it: an older copy of the file
         // lacks newer tokens, although no operator deleted them.
-        for (old, firstImportedAt) in imported where nowImported[old] == nil && fileModifiedAt >= firstImportedAt {
+        for (old, earliestFileTime) in imported where nowImported[old] == nil && fileModifiedAt >= earliestFileTime {
             guard var edited = current.first(where: { $0.sha256 == old.sha256 }) else {
                 revoked.append(old.fingerprint)
                 continue

@@ -65,7 +65,7 @@ struct TokenSources {
         isAheadOfController = replica?.ledger.digest != ledger.digest
     }
 
-    mutating func noteFailedReport() { failedReportCount += 1 }
+    mutating func recordFailedReport() { failedReportCount += 1 }
 
     /// Revokes the tokens, or only suspends them if the node that sent the fingerprints is not verified as a member of
     /// the cluster. Ignores unknown fingerprints, so that a sender cannot fill the ledger.

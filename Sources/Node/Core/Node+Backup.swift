@@ -55,7 +55,7 @@ extension Node: BackupSource {
         let deadline = Clocks.monotonicMilliseconds() + Self.peerRequestTimeoutMilliseconds
         while Clocks.monotonicMilliseconds() < deadline {
             let reply = await sendToLeader(of: partition, .versionFloor(partition, counter), deadline: deadline)
-            if reply == .outcome(.passed) { return true }
+            if reply == .outcome(.barrierPassed) { return true }
             do { try await Task.sleep(for: .milliseconds(20)) } catch { break }
         }
         return false
@@ -65,8 +65,8 @@ extension Node: BackupSource {
         guard let leader = await core.perform({ $0.operations.leader(of: partition) }) ?? nil else { return nil }
         let reply = await core.sendRequest(leader, request, deadline: deadline)
         switch reply {
-        case nil, .outcome(.rejected(.notLeader))?: core.put(.invalidateLeader(leader, [partition]))
-        case .backup(let step)? where step.state == .notLeader: core.put(.invalidateLeader(leader, [partition]))
+        case nil, .outcome(.rejected(.notLeader))?: core.enqueue(.invalidateLeader(leader, [partition]))
+        case .backup(let step)? where step.state == .notLeader: core.enqueue(.invalidateLeader(leader, [partition]))
         default: break
         }
         return reply

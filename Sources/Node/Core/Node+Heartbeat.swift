@@ -27,7 +27,7 @@ extension Node {
             let started = Clocks.monotonicMilliseconds()
             var interval = settings.heartbeatMilliseconds
             let isElecting = started < respondedAt + controllerElectionMilliseconds
-            switch await sendHeartbeat(isFirstFailure: wasReachable && !isElecting) {
+            switch await sendHeartbeat(logsFailure: wasReachable && !isElecting) {
             case .stopped: return
             case .resend: continue
             case .unreachable where isElecting: interval = min(interval, 100)
@@ -48,7 +48,7 @@ extension Node {
     /// the node's boot counter.
     func reportBoot() async {
         for _ in 0..<3 {
-            guard case .resend = await sendHeartbeat(isFirstFailure: controllerElectionMilliseconds == 0) else {
+            guard case .resend = await sendHeartbeat(logsFailure: controllerElectionMilliseconds == 0) else {
                 return
             }
         }
@@ -62,7 +62,7 @@ extension Node {
         throw NodeReplaced(reason: reason)
     }
 
-    private func sendHeartbeat(isFirstFailure: Bool) async -> HeartbeatResult {
+    private func sendHeartbeat(logsFailure: Bool) async -> HeartbeatResult {
         guard let report = await performOnCore({ $0.report() }) else { return .stopped }
         watchdog.recordReport(report)
         do {
@@ -75,7 +75,7 @@ extension Node {
         } catch is CancellationError {
             return .stopped
         } catch {
-            if isFirstFailure {
+            if logsFailure {
                 logger.warning("controller unreachable", metadata: ["error": "\(error)"])
             }
             updateLinks(after: nil, report)

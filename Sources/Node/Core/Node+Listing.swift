@@ -32,7 +32,7 @@ extension Node {
                 Clocks.monotonicMilliseconds() + Self.peerRequestTimeoutMilliseconds / 2 > deadline
             for (node, partitions, reply) in await requestPages(groups.led, request, deadline: deadline) {
                 guard case .list(let entries, let reach, let unavailable)? = reply else {
-                    if !isNearDeadline { core.put(.invalidateLeader(node, partitions)) }
+                    if !isNearDeadline { core.enqueue(.invalidateLeader(node, partitions)) }
                     remaining += partitions
                     continue
                 }
@@ -85,7 +85,7 @@ extension Node {
                     // Any key will do: the reply shows whether the node is the leader.
                     let peerRequest = PeerRequest.replica(partition, Key(unchecked: [UInt8(ascii: "k")]))
                     let reply = await self.core.sendRequest(node, peerRequest, deadline: deadline)
-                    if Self.isFromFollower(reply) { self.core.put(.invalidateLeader(node, [partition])) }
+                    if Self.isFromFollower(reply) { self.core.enqueue(.invalidateLeader(node, [partition])) }
                 }
             }
         }
@@ -149,6 +149,7 @@ private struct LeaderPageMerge {
         self.partitionCount = partitionCount
     }
 
+    /// Adds a leader's page. `end` is the key up to which the leader examined all keys; `nil` if no keys follow.
     mutating func add(_ page: [KeyRecord], reach end: Key?, except unavailable: Set<PartitionID>) {
         if let end { completeUpTo = min(completeUpTo ?? end, end) }
         guard !unavailable.isEmpty else { return entries += page }

@@ -13,8 +13,8 @@ extension Node {
         var names = [ClusterState.identityMetadataKey, ClusterState.fenceMetadataKey, NodeStorage.mapHeaderKey]
         for set in 0...1 {
             var part = 0
-            while try backend.metadata(.node, NodeStorage.partKey(set, part)) != nil {
-                names.append(NodeStorage.partKey(set, part))
+            while try backend.metadata(.node, NodeStorage.mapPartKey(set, part)) != nil {
+                names.append(NodeStorage.mapPartKey(set, part))
                 part += 1
             }
         }

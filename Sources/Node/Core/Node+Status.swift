@@ -4,7 +4,7 @@ import KVStorage
 
 extension Node {
     public func status() async -> NodeStatus {
-        if let report = watchdog.blockedReport { return status(from: report) }
+        if let report = watchdog.reportIfBlocked { return status(from: report) }
         return await core.report().map(status(from:)) ?? stoppedStatus
     }
 
@@ -44,7 +44,7 @@ extension Node {
         var reasons = report.storageReasons
         func add(_ code: String, _ message: String) { reasons.append(HealthReason(code, message)) }
         func partitions(_ count: some BinaryInteger) -> String { count == 1 ? "1 partition" : "\(count) partitions" }
-        if let distrustReason = controllerSession.distrustReason { add("controller_ignored", distrustReason) }
+        if let distrustReason = controllerSession.distrustMessage { add("controller_ignored", distrustReason) }
         if report.recoveryFence > report.map?.epoch ?? 0 {
             add("recovery_unfinished", "a cluster recovery was started but not finished; run `kv recover` again")
         }
@@ -68,7 +68,7 @@ extension Node {
     /// Whether neither the controller nor the peers accept this node, so that it can serve nothing.
     private func isRejectedByCluster(_ report: CoreReport) -> Bool {
         report.leftBehind != nil
-            || controllerSession.distrustReason != nil && report.replicaCount > 0
+            || controllerSession.distrustMessage != nil && report.replicaCount > 0
                 && report.leaderlessReplicaCount == report.replicaCount
     }
 

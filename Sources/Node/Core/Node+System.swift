@@ -48,14 +48,14 @@ final class SystemPartitionAccess: SystemPartition {
             guard let core else { return waiter.finish(.rejected) }
             core.systemReplica.submit(request, completion: waiter.finish)
         }
-        guard core.put(command) else { return .rejected }
+        guard core.enqueue(command) else { return .rejected }
         // This wait has its own timeout, because a blocked event loop cannot enforce the request's timeout.
         _ = waiter.done.wait(timeout: .now() + .milliseconds(Int(SystemRequests.timeout) + 500))
         return waiter.response.locked { $0 }
     }
 
     func transferLeadership(to node: NodeID) {
-        _ = core.put(.perform { $0?.systemReplica.transferLeadership(to: node) })
+        _ = core.enqueue(.perform { $0?.systemReplica.transferLeadership(to: node) })
     }
 
     func recordPeerAddress(_ heartbeat: Heartbeat) {
@@ -63,7 +63,7 @@ final class SystemPartitionAccess: SystemPartition {
     }
 
     func recordDrop(of node: NodeID, by witness: NodeID) {
-        _ = core.put(.perform { $0?.recordDrop(of: node, by: witness) })
+        _ = core.enqueue(.perform { $0?.recordDrop(of: node, by: witness) })
     }
 
     func updatePeers(from map: ClusterMap, excluding node: NodeID) {

@@ -10,7 +10,7 @@ extension Node {
         let partition = key.partition(of: settings.partitions)
         let deadline = Clocks.monotonicMilliseconds() + UInt64(max(1, timeoutMilliseconds))
         return await withCheckedContinuation { continuation in
-            let isAccepted = core.put(
+            let isAccepted = core.enqueue(
                 .perform { core in
                     guard let core else {
                         return continuation.resume(

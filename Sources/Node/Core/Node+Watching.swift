@@ -23,7 +23,7 @@ extension Node {
             let watchedPartitions: Range<Int> = scope.partitions(of: settings.partitions)
             position.versions[watchedPartitions] = after.versions[watchedPartitions]
         }
-        let id: Int = watchInbox.join(scope, from: position, fastPath: request.shortcut)
+        let id: Int = watchInbox.join(scope, from: position, fastPath: request.fastPath)
         defer { watchInbox.leave(id) }
         try await withTaskCancellationHandler {
             while let delivery = await watchInbox.next(for: id) { try await Self.report(delivery, to: tell) }
@@ -54,14 +54,15 @@ extension Node {
 
     public func save(checkpoint: WatchCursor, as id: UInt64) {
         let bytes = checkpoint.bytes
-        core.put(.perform { $0?.peerRequests.saveCheckpoint(bytes, as: id) })
+        core.enqueue(.perform { $0?.peerRequests.saveCheckpoint(bytes, as: id) })
     }
 
     /// Returns the full cursor for a cursor that may refer to a checkpoint (a saved cursor), by fetching the checkpoint
     /// from this node or a peer. Returns `nil` if no node has the checkpoint, which resets the watch.
     private func expandCursor(_ cursor: WatchCursor) async -> WatchCursor? {
         guard let id = cursor.checkpoint else { return cursor }
-        guard level >= ClusterLevel.watchContinuity, let report = await core.report(), let me = report.identity?.node
+        guard level >= ClusterLevel.watchContinuity, let coreStatus = await core.report(),
+            let me = coreStatus.identity?.node
         else { return nil }
         let deadline = Clocks.monotonicMilliseconds() + Self.checkpointLookupMilliseconds
         let find = { @Sendable [core] (node: NodeID) async -> WatchCursor? in
@@ -69,7 +70,7 @@ extension Node {
             repeat {
                 if case .cursor(let bytes)? = await core.sendRequest(node, .cursor(checkpoint: id), deadline: deadline)
                 {
-                    return WatchCursor(bytes: bytes).flatMap { cursor.completed(from: $0) }
+                    return WatchCursor(bytes: bytes).flatMap { cursor.fillingMissingVersions(from: $0) }
                 }
                 do { try await Task.sleep(for: .milliseconds(Self.retryMilliseconds)) } catch { return nil }
             } while Clocks.monotonicMilliseconds() < deadline
@@ -78,7 +79,7 @@ extension Node {
         if let fullCursor = await find(me) { return fullCursor }
         return await withTaskGroup(of: WatchCursor?.self) { tasks -> WatchCursor? in
             defer { tasks.cancelAll() }
-            for peer in report.map?.nodes ?? [] where peer.id != me { tasks.addTask { await find(peer.id) } }
+            for peer in coreStatus.map?.nodes ?? [] where peer.id != me { tasks.addTask { await find(peer.id) } }
             for await case let fullCursor? in tasks { return fullCursor }
             return nil
         }

@@ -50,7 +50,7 @@ public final class Node: Sendable {
         let core = CoreLoop(loop: loop)
         let storage = try NodeStorage(
             directory: directory, backend: backend, partitions: settings.partitions, settings: storageSettings,
-            notify: { core.put(.storage($0)) })
+            notify: { core.enqueue(.storage($0)) })
         let positionAtStart = storage.durable
         let stored: ClusterState.Stored
         do {
@@ -59,7 +59,7 @@ public final class Node: Sendable {
             try storage.stop()
             throw error
         }
-        let network = try makeNetwork(stored.identity) { core.put(.peer($0)) }
+        let network = try makeNetwork(stored.identity) { core.enqueue(.peer($0)) }
         self.settings = settings
         stopNotice = StopNoticeLink(controller)
         self.controller = stopNotice

@@ -47,8 +47,8 @@ public protocol NodeService: BackupSource {
     /// - Throws: the errors of `tell`; `StorageError` if this node has not joined a cluster yet.
     func watch(_ request: WatchRequest, tell: (WatchReport) async throws -> Void) async throws
 
-    /// Saves a watch cursor under `id` on this node and some peers, without waiting. A short event ID (see `WatchIDs`)
-    /// can then refer to the saved cursor.
+    /// Saves a watch cursor under `id` on this node and some peers, without waiting. A short event ID (see
+    /// `WatchIDEncoder`) can then refer to the saved cursor.
     func save(checkpoint: WatchCursor, as id: UInt64)
 
     /// The key's record on each replica of its partition.
@@ -134,7 +134,7 @@ public struct WatchRequest: Hashable, Sendable {
     public private(set) var key: Key?
     /// A fast path that sends small reports directly from the connection's event loop, instead of passing them to the
     /// callback of `NodeService.watch`.
-    package var shortcut: WatchFastPath?
+    package var fastPath: WatchFastPath?
 
     public init(key: Key, values: Bool, after: WatchCursor?) {
         self.init(prefix: key.bytes, values: values, after: after)
@@ -147,7 +147,7 @@ public struct WatchRequest: Hashable, Sendable {
         self.after = after
     }
 
-    /// Compares everything except `shortcut`, which only changes how reports are delivered.
+    /// Compares everything except `fastPath`, which only changes how reports are delivered.
     public static func == (one: Self, other: Self) -> Bool {
         one.prefix == other.prefix && one.values == other.values && one.after == other.after && one.key == other.key
     }
@@ -272,6 +272,7 @@ public struct NodeStatus: Hashable, Sendable {
     /// The cluster's ID; `nil` while the node has no cluster map.
     package var clusterID: UInt64?
     public var mapEpoch: UInt64
+    /// The backend's type in the configuration, such as `lmdb` or `plugin`.
     public var backend: String
     /// Whether the node is ready to serve. It is `false` if the node cannot make writes durable, or has not joined a
     /// cluster yet.

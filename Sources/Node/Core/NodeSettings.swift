@@ -38,7 +38,7 @@ public struct NodeSettings: Sendable {
     /// on.
     public var verifiesReads = true
     /// The memory for the queues of all backup scans, in bytes.
-    package var maximumBackupQueueBytes = 512 << 20
+    package var maximumTotalBackupQueueBytes = 512 << 20
     /// Creates the application, such as a Redis database, that runs on a partition while this node is its leader.
     package var makeApplication: (@Sendable (any ApplicationHost) -> any PartitionApplication)?
 

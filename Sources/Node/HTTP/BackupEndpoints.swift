@@ -34,7 +34,7 @@ struct BackupEndpoints {
             cursor: try query.text("cursor").map(Self.parseCursor))
         let reply = try await service.backups.page(
             of: try query.requiredInteger("partition", in: 0...Slot.count - 1), backupRequest, as: request.grant,
-            lease: request.lease
+            lease: request.responseLease
         )
         let state: BackupPage.State =
             switch reply.state {

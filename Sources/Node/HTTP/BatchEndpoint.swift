@@ -25,7 +25,7 @@ struct BatchEndpoint: FastPath {
         let options: Options = try Options(request.query, service)
         let body: ByteBuffer = try await request.body.collect(upTo: bodyLimits.maximumJSONBytes)
         return try await withCheckedContinuation { continuation in
-            let (grant, lease, loop) = (request.grant, request.lease, request.loop)
+            let (grant, lease, loop) = (request.grant, request.responseLease, request.loop)
             WorkOffloading.start(bytes: body.readableBytes) {
                 run(options, body, grant, lease, on: loop) { continuation.resume(returning: $0) }
             }
@@ -41,12 +41,12 @@ struct BatchEndpoint: FastPath {
         completion: @escaping @Sendable (PreparedResponse) -> Void
     ) {
         let finish: @Sendable (Result<PreparedResponse, Problem>) -> Void = { [name = service.name] result in
-            var document: PreparedResponse
-            do throws(Problem) { document = try result.get() } catch {
-                document = error.preparedResponse(requestID: requestID)
+            var response: PreparedResponse
+            do throws(Problem) { response = try result.get() } catch {
+                response = error.preparedResponse(requestID: requestID)
             }
-            document.servedBy = name
-            completion(document)
+            response.servedBy = name
+            completion(response)
         }
         let lease = MemoryLease(service.responseBudget, readOnlyTokenName: head.grant.readOnlyTokenName)
         do throws(Problem) {

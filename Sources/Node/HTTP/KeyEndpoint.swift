@@ -16,12 +16,14 @@ struct KeyEndpoint {
     func respond(_ request: RequestContext) async throws -> Response {
         let keyRequest = try KeyRequest(RequestHead(request), service: service)
         if keyRequest.isLocal {
-            guard let record = try await service.readLocal(keyRequest.key, as: request.grant, lease: request.lease)
+            guard
+                let record = try await service.readLocal(
+                    keyRequest.key, as: request.grant, lease: request.responseLease)
             else {
                 throw StatusMapping.keyNotFoundProblem
             }
             return try await WorkOffloading.run(bytes: record.value?.count ?? 0) {
-                try keyRequest.document(of: record, leader: nil).response
+                try keyRequest.prepareResponse(of: record, leader: nil).response
             }
         }
         var body = ByteBuffer()
@@ -32,9 +34,9 @@ struct KeyEndpoint {
         let (result, path) = try await service.execute(
             operation, keepsExpiry: keepsExpiry, allowsAnyExpiry: keyRequest.expiresAt != nil,
             isTraced: keyRequest.isTraced,
-            timeout: keyRequest.timeout, as: request.grant, lease: request.lease)
+            timeout: keyRequest.timeout, as: request.grant, lease: request.responseLease)
         return try await WorkOffloading.run(bytes: result.outcome.valueBytes) {
-            try keyRequest.document(of: result, to: operation, path: path, by: service.name).response
+            try keyRequest.prepareResponse(of: result, to: operation, path: path, by: service.name).response
         }
     }
 }

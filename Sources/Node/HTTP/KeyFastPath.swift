@@ -40,9 +40,9 @@ struct KeyFastPath: FastPath {
                 throw Problem(error)
             }
         } catch {
-            var document = error.preparedResponse(requestID: requestID)
-            document.servedBy = service.name
-            completion(document)
+            var response = error.preparedResponse(requestID: requestID)
+            response.servedBy = service.name
+            completion(response)
         }
     }
 }
@@ -63,21 +63,21 @@ private struct Responder: ResultReceiver {
     }
 
     private func respond(_ result: OperationResult, lease: MemoryLease?) {
-        var document: PreparedResponse
+        var response: PreparedResponse
         do throws(Problem) {
-            document = try request.document(of: result, to: operation)
-            lease?.forceResize(to: document.body.count)
-            document.lease = lease
+            response = try request.prepareResponse(of: result, to: operation)
+            lease?.forceResize(to: response.body.count)
+            response.lease = lease
             // JSON escaping can turn a value that was too small for a lease into a response that needs one.
-            if lease == nil, document.body.count > MemoryBudget.exemptBytes {
+            if lease == nil, response.body.count > MemoryBudget.exemptBytes {
                 let lease = MemoryLease(service.responseBudget, readOnlyTokenName: readOnlyTokenName)
-                try lease.require(document.body.count)
-                document.lease = lease
+                try lease.require(response.body.count)
+                response.lease = lease
             }
         } catch {
-            document = error.preparedResponse(requestID: requestID)
+            response = error.preparedResponse(requestID: requestID)
         }
-        document.servedBy = service.name
-        completion(document)
+        response.servedBy = service.name
+        completion(response)
     }
 }

@@ -12,7 +12,7 @@ extension KeyRequest {
     /// - Parameters:
     ///   - path: for a traced write, when each replica stored it, as seen by the leader.
     ///   - node: the node that received the request.
-    func document(
+    func prepareResponse(
         of result: OperationResult, to operation: Operation, path: WritePath? = nil, by node: String = ""
     ) throws(Problem) -> PreparedResponse {
         do throws(Problem) {
@@ -20,15 +20,15 @@ extension KeyRequest {
                 throw try addingWeakTagHint(StatusMapping.conditionFailed(current), current)
             }
             switch try StatusMapping.success(of: result, to: operation) {
-            case .value(let record): return try document(of: record, leader: result.leader)
+            case .value(let record): return try prepareResponse(of: record, leader: result.leader)
             case .nothingToDelete: return deleteResponse(result.leader)
             case .written(let status, let version, let acks, let required, let value):
                 if case .delete = operation { return deleteResponse(result.leader) }
-                var document = PreparedResponse(status, version: version, leader: result.leader, contentType: .json)
-                document.body = successBody(version, acks: acks, required: required, value: value) { json in
+                var response = PreparedResponse(status, version: version, leader: result.leader, contentType: .json)
+                response.body = successBody(version, acks: acks, required: required, value: value) { json in
                     if isTraced { json.path(path, entryNode: node, leader: result.leader) }
                 }
-                return document
+                return response
             }
         } catch {
             throw error.withLeader(result.leader)
@@ -37,29 +37,29 @@ extension KeyRequest {
 
     /// The response to a get that found this record.
     /// - Throws: 412 if `If-Match` names another version.
-    func document(of record: Record, leader: String?) throws(Problem) -> PreparedResponse {
+    func prepareResponse(of record: Record, leader: String?) throws(Problem) -> PreparedResponse {
         if let tags = ifMatch, try !EntityTags(tags).matchesStrongly(record.version) {
             throw try addingWeakTagHint(StatusMapping.conditionFailed(record.version), record.version)
         }
         let rawMediaType = "application/octet-stream"
         let isRaw = accept.map { $0 != "*/*" && ($0 == rawMediaType || AcceptList($0).lists(rawMediaType)) } ?? false
-        var document = PreparedResponse(.ok, version: record.version, leader: leader)
-        document.isJSONForm = !isRaw && jsonFormHasOwnETag
-        document.variesByAccept = true
+        var response = PreparedResponse(.ok, version: record.version, leader: leader)
+        response.isJSONForm = !isRaw && jsonFormHasOwnETag
+        response.variesByAccept = true
         let form: EntityTags.Form? = jsonFormHasOwnETag ? (isRaw ? .raw : .json) : nil
         if let tags = ifNoneMatch, try EntityTags(tags, only: form).matchesWeakly(record.version) {
-            document.status = .notModified
-            return document
+            response.status = .notModified
+            return response
         }
         let value = record.value ?? []
         if isRaw {
-            document.contentType = .octetStream
-            document.fields = [.attachment]
+            response.contentType = .octetStream
+            response.fields = [.attachment]
             if record.expiresAt != 0 {
-                document.fields.append(HTTPField(name: .kvExpiresAt, value: String(record.expiresAt)))
+                response.fields.append(HTTPField(name: .kvExpiresAt, value: String(record.expiresAt)))
             }
-            document.body = value
-            return document
+            response.body = value
+            return response
         }
         var json = JSONWriter(capacity: value.count + key.bytes.count + 128)
         json.beginObject()
@@ -67,9 +67,9 @@ extension KeyRequest {
         json.string(utf8: key.bytes)
         json.record(record, withValue: true)
         json.endObject()
-        document.contentType = .json
-        document.body = json.finishBytes()
-        return document
+        response.contentType = .json
+        response.body = json.finishBytes()
+        return response
     }
 
     /// Adds an explanation to the problem if `If-Match` names the current version only as a weak tag, which never

@@ -26,7 +26,7 @@ struct KeysEndpoint {
             limit: try query.integer("limit", in: ServiceLimits.pageSizeRange) ?? KeysEndpoint.defaultLimit,
             after: try KeysEndpoint.cursor(query), includesValues: includesValues, previewBytes: preview,
             isLocal: try query.isLocal(service), range: try Self.range(query))
-        let listing = try await service.list(listingQuery, as: request.grant, lease: request.lease)
+        let listing = try await service.list(listingQuery, as: request.grant, lease: request.responseLease)
         let bytes = listing.entries.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
         let body = await WorkOffloading.run(bytes: bytes) { listing.body(includesValues) }
         return Response(status: .ok, headers: [.contentType: HTTPField.json.value], body: body)

@@ -24,7 +24,7 @@ struct SessionEndpoint {
         let body: ByteBuffer = try await request.body.collect(upTo: bodyLimits.maximumJSONBytes)
         let (ttl, operations) = try await WorkOffloading.run(bytes: body.readableBytes) { try Self.parse(body) }
         let results: [SessionResult] = try await service.run(
-            session: operations, ttl: ttl, timeout: timeout, as: request.grant, lease: request.lease)
+            session: operations, ttl: ttl, timeout: timeout, as: request.grant, lease: request.responseLease)
         var json = JSONWriter(capacity: 64 + 128 * results.count)
         json.beginObject()
         json.name("results")

@@ -53,7 +53,7 @@ package enum StatusMapping {
             throw rejectionProblem(rejection, isWrite: operation.isWrite)
         case .unknown(let acked, let required):
             throw unknownOutcomeProblem(acked: acked, required: required, isWrite: operation.isWrite)
-        case .passed, .transacted: throw unexpectedResultProblem
+        case .barrierPassed, .transacted: throw unexpectedResultProblem
         }
     }
 

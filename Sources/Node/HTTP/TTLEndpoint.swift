@@ -20,8 +20,10 @@ struct TTLEndpoint {
         try query.checkNode(service)
         let timeout = try query.timeout()
         if request.method == .get || request.method == .head {
-            let result = try await service.execute(.get(key), timeout: timeout, as: request.grant, lease: request.lease)
-                .result
+            let result = try await service.execute(
+                .get(key), timeout: timeout, as: request.grant, lease: request.responseLease
+            )
+            .result
             guard case .value(let record) = try StatusMapping.success(of: result, to: .get(key)) else {
                 throw StatusMapping.unexpectedResultProblem
             }
@@ -34,7 +36,7 @@ struct TTLEndpoint {
                 try Self.ttl(in: try await request.body.collect(upTo: Self.maximumBodyLength)))
         }
         let result = try await service.setExpiry(
-            of: key, to: expiresAt, condition, timeout: timeout, as: request.grant, lease: request.lease)
+            of: key, to: expiresAt, condition, timeout: timeout, as: request.grant, lease: request.responseLease)
         let success = try StatusMapping.success(of: result, to: .put(key, value: [], expiresAt: expiresAt, condition))
         guard case .written(_, let version, _, _, _) = success else { throw StatusMapping.unexpectedResultProblem }
         return Self.response(key, version, expiresAt: expiresAt, leader: result.leader)

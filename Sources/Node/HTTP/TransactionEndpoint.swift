@@ -18,20 +18,20 @@ struct TransactionEndpoint: FastPath {
     /// The maximum length of a body on the fast path, in bytes.
     let maximumBodyLength = 64 << 10
     /// The maximum length of any transaction's body, on either path.
-    private var maximumBodyBytes: Int { min(bodyLimits.maximumJSONBytes, TransactionBody.maximumLength) }
+    private var bodyLimitOnAnyPath: Int { min(bodyLimits.maximumJSONBytes, TransactionBody.maximumLength) }
 
     func respond(_ request: RequestContext) async throws -> Response {
         try request.requireMethod(.post)
-        let body = try await request.body.collect(upTo: maximumBodyBytes)
+        let body = try await request.body.collect(upTo: bodyLimitOnAnyPath)
         return try await withCheckedContinuation { continuation in
-            let (query, grant, lease) = (request.query, request.grant, request.lease)
+            let (query, grant, lease) = (request.query, request.grant, request.responseLease)
             WorkOffloading.start(bytes: body.readableBytes) {
                 run(query, body, grant, lease) { continuation.resume(returning: $0) }
             }
         }.get().response
     }
 
-    func handles(_ head: RequestHead) -> Bool { head.method == .post && head.contentLength <= maximumBodyBytes }
+    func handles(_ head: RequestHead) -> Bool { head.method == .post && head.contentLength <= bodyLimitOnAnyPath }
 
     func respond(
         _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
@@ -41,12 +41,12 @@ struct TransactionEndpoint: FastPath {
             head.query, body, head.grant,
             MemoryLease(service.responseBudget, readOnlyTokenName: head.grant.readOnlyTokenName)
         ) { result in
-            var document: PreparedResponse
-            do throws(Problem) { document = try result.get() } catch {
-                document = error.preparedResponse(requestID: requestID)
+            var response: PreparedResponse
+            do throws(Problem) { response = try result.get() } catch {
+                response = error.preparedResponse(requestID: requestID)
             }
-            document.servedBy = service.name
-            completion(document)
+            response.servedBy = service.name
+            completion(response)
         }
     }
 
@@ -64,10 +64,10 @@ struct TransactionEndpoint: FastPath {
                 WorkOffloading.start(bytes: outcome.valueBytes) {
                     completion(
                         Result { () throws(Problem) -> PreparedResponse in
-                            var document = try parsedBody.document(of: outcome, transaction)
-                            lease.forceResize(to: document.body.count)
-                            document.lease = lease
-                            return document
+                            var response = try parsedBody.prepareResponse(of: outcome, transaction)
+                            lease.forceResize(to: response.body.count)
+                            response.lease = lease
+                            return response
                         })
                 }
             }
@@ -87,7 +87,9 @@ struct TransactionEndpoint: FastPath {
 extension TransactionBody {
     /// Builds the response to the transaction.
     /// - Throws: a `Problem` if the transaction was not applied, or its outcome is unknown.
-    fileprivate func document(of outcome: Outcome, _ transaction: Transaction) throws(Problem) -> PreparedResponse {
+    fileprivate func prepareResponse(of outcome: Outcome, _ transaction: Transaction) throws(Problem)
+        -> PreparedResponse
+    {
         let (isCommitted, outcomes) = try StatusMapping.results(of: outcome, to: transaction)
         var json = JSONWriter(capacity: 64 + outcomes.count * 128)
         json.beginObject()

@@ -36,16 +36,17 @@ struct WatchEndpoint {
         let admitted = try await service.watch(watch, as: request.grant, isStillGranted: request.isStillGranted)
         let encoder = WatchEventEncoder(
             includesValues: watch.values, reportsProgress: reportsProgress,
-            positions: WatchPositionReporter(admitted.makeIDs(for: request.grant), heartbeatInterval: heartbeatInterval)
+            positionReporter: WatchPositionReporter(
+                admitted.makeIDEncoder(for: request.grant), heartbeatInterval: heartbeatInterval)
         )
-        let fastPath: WatchFastPath? = request.directStreamWriter.map { outlet in
-            WatchFastPath(on: outlet.loop) { report in
-                guard outlet.isReady else { return false }
-                if let text = encoder.encodeEvents(of: report) { outlet.write(text) }
+        let fastPath: WatchFastPath? = request.directStreamWriter.map { streamWriter in
+            WatchFastPath(on: streamWriter.loop) { report in
+                guard streamWriter.isReady else { return false }
+                if let text = encoder.encodeEvents(of: report) { streamWriter.write(text) }
                 return true
             }
         }
-        return EventStreams.response { [lease = request.lease] writer in
+        return EventStreams.response { [lease = request.responseLease] writer in
             do {
                 try await admitted.run(fastPath: fastPath) { report in
                     let bytes = report.changes.reduce(0) { $0 + ($1.record.value?.count ?? 0) }

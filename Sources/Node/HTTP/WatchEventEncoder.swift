@@ -13,12 +13,12 @@ final class WatchEventEncoder: Sendable {
     private let reportsProgress: Bool
     /// Decides when the stream reports its position. It needs a lock because both the stream's task and its fast path
     /// (`WatchFastPath`) use it, one at a time.
-    private let positions: Mutex<WatchPositionReporter>
+    private let positionReporter: Mutex<WatchPositionReporter>
 
-    init(includesValues: Bool, reportsProgress: Bool, positions: WatchPositionReporter) {
+    init(includesValues: Bool, reportsProgress: Bool, positionReporter: WatchPositionReporter) {
         self.includesValues = includesValues
         self.reportsProgress = reportsProgress
-        self.positions = Mutex(positions)
+        self.positionReporter = Mutex(positionReporter)
     }
 
     /// Encodes the events for a report; `nil` if there is nothing to send yet.
@@ -27,15 +27,15 @@ final class WatchEventEncoder: Sendable {
         for (index, change) in report.changes.enumerated() {
             text.writeEvent(
                 WatchEventEncoder.eventName(of: change.record),
-                data: data(of: change, isLast: report.endsTransaction(at: index)))
+                data: data(of: change, endsTransaction: report.endsTransaction(at: index)))
         }
-        if let event = positions.locked({ $0.positionEvent(after: report) }) { write(event, to: &text) }
+        if let event = positionReporter.locked({ $0.positionEvent(after: report) }) { write(event, to: &text) }
         return text.readableBytes > 0 ? text : nil
     }
 
     /// The last event of the stream, with the final position, so that the client resumes without repeated events.
     func finalEvent() -> ByteBuffer? {
-        guard let event = positions.locked({ $0.finalPositionEvent() }) else { return nil }
+        guard let event = positionReporter.locked({ $0.finalPositionEvent() }) else { return nil }
         var text = ByteBuffer()
         write(event, to: &text)
         return text
@@ -51,7 +51,7 @@ final class WatchEventEncoder: Sendable {
         return record.expiresAt == 0 ? "delete" : "expire"
     }
 
-    private func data(of change: ChosenChange, isLast: Bool) -> [UInt8] {
+    private func data(of change: ChosenChange, endsTransaction: Bool) -> [UInt8] {
         var json = JSONWriter(capacity: change.key.bytes.count + (change.record.value?.count ?? 0) + 96)
         json.beginObject()
         json.name("key")
@@ -61,7 +61,7 @@ final class WatchEventEncoder: Sendable {
             json.name("transaction")
             json.string(transaction.description)
             json.name("last")
-            json.boolean(isLast)
+            json.boolean(endsTransaction)
         }
         json.endObject()
         var line: [UInt8] = json.finishBytes()

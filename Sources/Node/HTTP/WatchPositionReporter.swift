@@ -29,9 +29,9 @@ package struct WatchPositionReporter {
     private var lastCursor: WatchCursor?
     /// The latest report, without its changes. It holds the position that follows all changes reported so far.
     private var latestReport: WatchReport?
-    private var idEncoder: WatchIDs
+    private var idEncoder: WatchIDEncoder
 
-    package init(_ idEncoder: WatchIDs, heartbeatInterval: Duration = .seconds(1)) {
+    package init(_ idEncoder: WatchIDEncoder, heartbeatInterval: Duration = .seconds(1)) {
         self.idEncoder = idEncoder
         self.heartbeatInterval = heartbeatInterval
     }

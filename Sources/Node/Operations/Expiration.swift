@@ -12,15 +12,15 @@ package struct Expiration: Hashable, Sendable {
     package let expiresAt: UInt64
     /// The start of the value if the key is long, and otherwise empty. An application whose own key is too long for a
     /// `Key` may store the remainder at the start of the value.
-    package let value: [UInt8]
+    package let valuePrefix: [UInt8]
 
-    package init(key: Key, expiresAt: UInt64, value: @autoclosure () -> [UInt8]?) {
+    package init(key: Key, expiresAt: UInt64, valuePrefix: @autoclosure () -> [UInt8]?) {
         self.key = key
         self.expiresAt = expiresAt
-        self.value =
-            key.bytes.count > Self.longKeyBytes ? Array((value() ?? []).prefix(Self.maximumValuePrefixBytes)) : []
+        self.valuePrefix =
+            key.bytes.count > Self.longKeyBytes ? Array((valuePrefix() ?? []).prefix(Self.maximumValuePrefixBytes)) : []
     }
 
     /// The approximate size of this expiration in memory.
-    package var bytes: Int { key.bytes.count + value.count + 64 }
+    package var bytes: Int { key.bytes.count + valuePrefix.count + 64 }
 }

@@ -10,10 +10,10 @@ public enum Operation: Hashable, Sendable {
     /// absent or has expired: an existing value keeps its expiry, or stays without one.
     case increment(Key, by: Int64, expiresAt: UInt64 = 0)
     case transaction(Transaction)
-    /// Checks that the leader's store is current. Returns `.passed` once a read quorum has confirmed this leader after
-    /// the operation arrived, and all earlier proposals are chosen. This proves that the records in the leader's store
-    /// at that moment were the newest. A barrier is rejected with `.electing` until the leader knows the chosen record
-    /// of every key.
+    /// Checks that the leader's store is current. Returns `.barrierPassed` once a read quorum has confirmed this leader
+    /// after the operation arrived, and all earlier proposals are chosen. This proves that the records in the leader's
+    /// store at that moment were the newest. A barrier is rejected with `.electing` until the leader knows the chosen
+    /// record of every key.
     case barrier
 
     /// The lowest transfer rate that timeouts allow for. A large write crosses two links, which may be as slow as
@@ -93,7 +93,7 @@ public enum Outcome: Hashable, Sendable {
     /// A get found nothing, or a conditional delete had nothing to delete.
     case absent
     /// A barrier succeeded.
-    case passed
+    case barrierPassed
     /// The write is durable on `acks` members, of which `required` were needed; `value` is the result of an increment.
     case written(Version, acks: Int, required: Int, value: Int64?)
     /// The result of a transaction: whether all tests held, and the outcomes of the branch that ran. That branch's

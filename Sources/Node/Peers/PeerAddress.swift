@@ -50,7 +50,7 @@ public struct PeerAddress: Hashable, Sendable {
 
 extension PeerAddress: CustomStringConvertible {
     /// The address as `host:port`, in the format of the cluster map.
-    public var place: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
+    public var hostAndPort: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
-    public var description: String { "\(name) at \(place)" }
+    public var description: String { "\(name) at \(hostAndPort)" }
 }

@@ -14,11 +14,11 @@ public enum PeerMessage: Sendable {
 
 /// The messages by which nodes detect a rolled-back data directory.
 public enum JournalMessage: Hashable, Sendable {
-    /// Requests a `remembered` message.
+    /// Requests a `lastKnownMark` message.
     case query
     /// The last mark that the recipient announced to the sender, if any. It is sent on each new link, and in response
     /// to `query`.
-    case remembered(JournalMark?)
+    case lastKnownMark(JournalMark?)
     /// The sender's journal is durable up to this mark.
     case reached(JournalMark)
 }

@@ -37,6 +37,7 @@ struct Leadership: Sendable {
     var queries: [Key: KeyQuery] = [:]
     /// The other members' responses to queries, by round.
     var queryResponses = ResponseProgress()
+    /// The chosen records that are being copied to every member set during a move.
     var copies: [Key: KeyCopy] = [:]
     var sync: Sync?
 
@@ -116,7 +117,7 @@ struct Leadership: Sendable {
         case .verified(let round):
             replica.claims.confirm(round)
             handleConfirmation(round, isVerified: true, by: index, of: &replica, in: &turn)
-        case .known(let round, let key, let record):
+        case .queryResult(let round, let key, let record):
             handleQueryResponse(round, key, record, by: index, of: &replica, in: &turn)
         case .copied(let key, let version):
             handleCopied(key, version, by: index, of: &replica, in: &turn)
@@ -164,7 +165,7 @@ struct Leadership: Sendable {
         guard !isDrained else { return }
         requestPromises(of: &replica, in: &turn)
         measureLocalDiskWait(now: turn.now)
-        commitDelay.tick(firstUncommitted: proposals.firstUnchosen, next: proposals.next, now: turn.now)
+        commitDelay.tick(firstUncommitted: proposals.firstUnchosen, nextSequence: proposals.next, now: turn.now)
         resendQueriesAndCopies(of: &replica, in: &turn)
         tickSync(of: &replica, in: &turn)
         startSyncIfPossible(of: &replica, in: &turn)

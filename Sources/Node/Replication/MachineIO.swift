@@ -63,7 +63,7 @@ public struct Turn<Store: ReplicaStore> {
 
     /// Sends a message without waiting for the disk.
     mutating func send(_ message: Message, to node: NodeID, _ header: Header) {
-        output.now.append(Outgoing(to: node, header: header, message: message))
+        output.immediate.append(Outgoing(to: node, header: header, message: message))
     }
 
     /// Sends a message once everything staged in the store so far is durable. A message from the node to itself is also
@@ -87,7 +87,7 @@ public struct Turn<Store: ReplicaStore> {
 /// The actions that the caller must carry out after a machine's step.
 public struct Output: Sendable {
     /// Messages that may be sent immediately.
-    public var now: [Outgoing] = []
+    public var immediate: [Outgoing] = []
     /// Messages that may be sent only once everything staged in the store up to the end of this step is durable.
     /// Messages to the machine's own node must wait in the same way.
     public var afterPersist: [Outgoing] = []
@@ -119,7 +119,7 @@ public struct Output: Sendable {
 
     public mutating func removeAll() {
         // Two of the arrays are usually empty, and `removeAll` has a cost even for an empty array.
-        if !now.isEmpty { now.removeAll(keepingCapacity: true) }
+        if !immediate.isEmpty { immediate.removeAll(keepingCapacity: true) }
         if !afterPersist.isEmpty { afterPersist.removeAll(keepingCapacity: true) }
         if !replies.isEmpty { replies.removeAll(keepingCapacity: true) }
         if !expirations.isEmpty { expirations = [] }
@@ -137,10 +137,10 @@ public struct MachineSettings: Hashable, Sendable {
     /// A member requests pre-votes after this long without contact with a leader, plus a random fraction of this time.
     public var electionTimeout: UInt64 = 700
     /// The time without a response after which a request is resent.
-    public var retransmit: UInt64 = 250
+    public var retransmitTimeout: UInt64 = 250
     /// How long a leader waits for its in-flight proposals to finish before a leadership transfer or a membership
     /// change.
-    public var drain: UInt64 = 500
+    public var proposalDrainTimeout: UInt64 = 500
     /// The most operations that may wait in one machine. Further ones are rejected.
     public var maximumWaiting = 10_000
     /// The most proposals that are retained for lagging members. A member that is further behind needs a walk, which

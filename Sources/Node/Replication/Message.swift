@@ -32,7 +32,7 @@ public enum Message: Hashable, Sendable {
     case prepare(Membership, isForced: Bool)
     /// The response to `prepare`: the promise is durable. Contains the digest of the member's records at this moment,
     /// and the member's transaction record.
-    case promised(PartitionDigest, Found<Register>)
+    case promised(PartitionDigest, LookupResult<Register>)
     /// Sent after a promise, so that the new leader can continue its predecessor's change log. Contains the ballot of
     /// the last leader that the member followed, and that leader's change log if the member itself was that leader.
     case predecessor(Ballot, ChangeHistory?)
@@ -67,7 +67,7 @@ public enum Message: Hashable, Sendable {
     /// Requests the member's record of this key.
     case query(round: UInt64, Key)
     /// The response to `query`: the member's record, or `nil` if it has none.
-    case known(round: UInt64, Key, Record?)
+    case queryResult(round: UInt64, Key, Record?)
     /// Requests the member's current digest.
     case digest(round: UInt64)
     /// The response to `digest`.
@@ -78,8 +78,8 @@ public enum Message: Hashable, Sendable {
     /// The response to `walk`.
     case walked(round: UInt64, WalkPage)
     /// Requests the member's versions of `keys`, and of the keys that it changed most recently in these buckets. With
-    /// `asPromised`, the member reports the versions that it had when it promised the header's ballot.
-    case recentVersions(round: UInt64, buckets: UInt64, asPromised: Bool, keys: [Key])
+    /// `asOfPromise`, the member reports the versions that it had when it promised the header's ballot.
+    case recentVersions(round: UInt64, buckets: UInt64, asOfPromise: Bool, keys: [Key])
     /// The requested versions; `nil` if the member no longer knows them.
     case recentVersionsFound(round: UInt64, RecentVersions?)
     /// Checks whether the member has exactly this tombstone.
@@ -90,7 +90,7 @@ public enum Message: Hashable, Sendable {
 
     // Hints that safety does not depend on.
     /// Sent by the preferred leader when it is in sync, to request a leadership transfer at a convenient time.
-    case wishToLead
+    case leadershipRequest
     /// Sent by a leader that has stopped proposing. The recipient should start an election now, with `isForced` set.
     case handOver
     /// Sent by a leader that stepped down.
@@ -105,7 +105,8 @@ extension Message {
     /// The key that the message refers to; `nil` if it refers to none or to several.
     public var key: Key? {
         switch self {
-        case .accept(let key, _), .copy(let key, _), .copied(let key, _), .query(_, let key), .known(_, let key, _),
+        case .accept(let key, _), .copy(let key, _), .copied(let key, _), .query(_, let key),
+            .queryResult(_, let key, _),
             .tombstone(let key, _), .tombstoneHeld(let key, _, _), .purge(let key, _):
             key
         default: nil

@@ -57,7 +57,7 @@ extension PartitionMachine {
                 scheduleElection(now: turn.now, isFirstAttempt: true)
             }
         // Messages from any node.
-        case .wishToLead:
+        case .leadershipRequest:
             handleLeadershipRequest(header, from: from, in: &turn)
         case .install(let membership):
             if leadership == nil, from == leader || header.ballot > replica.state.promised {
@@ -69,13 +69,14 @@ extension PartitionMachine {
         // Responses to a candidate or a leader.
         case .preVoteGranted:
             handlePreVoteGrant(by: from, header, in: &turn)
-        case .predecessor(let followed, let history):
+        case .predecessor(let lastLeaderBallot, let history):
             guard header.epoch == replica.state.membership.epoch else { return }
-            replica.logTransfer.receive(followed, history, from: from, for: header.ballot)
+            replica.logTransfer.receive(lastLeaderBallot, history, from: from, for: header.ballot)
             leadership?.inheritLog(of: &replica)
         case .rejected(let rejection):
             handleRejection(rejection, by: from, header, in: &turn)
-        case .promised, .accepted, .applied, .copied, .copiedAll, .confirmed, .verified, .known, .digested, .walked,
+        case .promised, .accepted, .applied, .copied, .copiedAll, .confirmed, .verified, .queryResult, .digested,
+            .walked,
             .recentVersionsFound,
             .tombstoneHeld:
             guard header.epoch == replica.state.membership.epoch, let index = replica.electorate.index(of: from) else {
@@ -180,8 +181,8 @@ extension PartitionMachine {
             sendConfirmation(agrees ? .verified(round: round) : .confirmed(round: round), header, in: &turn)
         case .query(let round, let key):
             switch replica.attestedRecord(of: key, store: turn.store) {
-            case .found(let record): turn.sendWhenDurable(.known(round: round, key, record), to: leader, header)
-            case .absent: turn.sendWhenDurable(.known(round: round, key, nil), to: leader, header)
+            case .found(let record): turn.sendWhenDurable(.queryResult(round: round, key, record), to: leader, header)
+            case .absent: turn.sendWhenDurable(.queryResult(round: round, key, nil), to: leader, header)
             case .corrupt, .unreadable: break  // neither present nor absent: no vote
             }
         case .digest(let round):
@@ -192,9 +193,9 @@ extension PartitionMachine {
             case .corrupt: replica.reject(.storage, to: leader, header, in: &turn)
             case .pending: break
             }
-        case .recentVersions(let round, let buckets, let asPromised, let keys):
+        case .recentVersions(let round, let buckets, let asOfPromise, let keys):
             let response = replica.recentVersions(
-                buckets: buckets, keys: keys, asOf: asPromised ? header.ballot : nil, store: turn.store)
+                buckets: buckets, keys: keys, asOf: asOfPromise ? header.ballot : nil, store: turn.store)
             turn.sendWhenDurable(.recentVersionsFound(round: round, response), to: leader, header)
         case .tombstone(let key, let version):
             let holds = replica.mayPurge(key, version, store: turn.store)
@@ -256,7 +257,7 @@ extension PartitionMachine {
             // overtakes it, and makes the candidate keep waiting. Older releases ignore this message.
             turn.send(.preVoteGranted, to: from, header)
         }
-        guard transfersLogs else { return }
+        guard transfersChangeLogs else { return }
         turn.sendWhenDurable(replica.logTransfer.predecessorMessage(under: replica.state.membership), to: from, header)
     }
 

@@ -15,7 +15,7 @@ extension PartitionMachine {
     public var integrityWork: IntegrityWork { replica.integrity.pendingWork }
     /// How often the versions that a leader sent for verification differed from this replica's versions, although both
     /// replicas were given the same records.
-    public var mismatches: UInt64 { replica.claimMismatchCount }
+    public var verificationMismatchCount: UInt64 { replica.claimMismatchCount }
 
     /// The ballot under which this machine leads; `nil` when it does not.
     public var leadingBallot: Ballot? { leadership?.ballot }
@@ -49,7 +49,7 @@ extension PartitionMachine {
         guard let leadership else { return [] }
         let electorate = replica.electorate
         var upToDateMembers =
-            leadership.upToDateMembers(allMembers: electorate.allNodes, timeout: 2 * replica.settings.retransmit)
+            leadership.upToDateMembers(allMembers: electorate.allNodes, timeout: 2 * replica.settings.retransmitTimeout)
             & replica.reachable
         if isQuarantined || replica.state.membership.isShrinking && replica.integrity.isCheckAwaited {
             upToDateMembers &= ~replica.ownBit
@@ -68,7 +68,7 @@ extension PartitionMachine {
         // No member has seen a transaction's writes while its transaction record is uncommitted.
         let oldest: UInt64 =
             (proposals.firstUnchosen..<proposals.next).first {
-                !proposals.isChosen($0) && proposals[$0].transactionRole != .held
+                !proposals.isChosen($0) && proposals[$0].transactionRole != .withheld
             }
             ?? proposals.next
         return replica.electorate.nodes.enumerated().filter { index, _ in

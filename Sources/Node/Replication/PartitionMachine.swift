@@ -31,6 +31,7 @@ public struct PartitionMachine: Sendable {
     var highestSeenCounter: UInt64
     /// The highest ballot or epoch that is accepted from a peer.
     var counterCeiling: UInt64 = CounterRange.plausibleLimit
+    /// When this node last asked the leader to transfer leadership to it, or learned of a new leader.
     var leadershipRequestedAt: UInt64
     /// This node's most recently ended leadership; `nil` if there is none, or if that leadership left the tombstone of
     /// an expired key uncommitted.
@@ -60,7 +61,7 @@ public struct PartitionMachine: Sendable {
 
     /// Whether change logs, which serve watches, pass from one leader to the next. All members must understand the
     /// `predecessor` message.
-    public var transfersLogs: Bool {
+    public var transfersChangeLogs: Bool {
         get { replica.logTransfer.isEnabled }
         set { replica.logTransfer.isEnabled = newValue }
     }

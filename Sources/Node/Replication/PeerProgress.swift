@@ -64,7 +64,8 @@ extension Leadership {
     mutating func requestPromises(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let reachable = replica.reachable & ~ownBit
         for (index, node) in replica.electorate.nodes.enumerated() where reachable & Electorate.bit(at: index) != 0 {
-            guard !peers[index].hasPromised, turn.now >= peers[index].prepareSentAt + replica.settings.retransmit else {
+            guard !peers[index].hasPromised, turn.now >= peers[index].prepareSentAt + replica.settings.retransmitTimeout
+            else {
                 continue
             }
             peers[index].prepareSentAt = turn.now

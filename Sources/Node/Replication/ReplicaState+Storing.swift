@@ -3,7 +3,8 @@ import KVProtocols
 /// All changes to the store are made here, so that they are recorded among the recent changes.
 extension ReplicaState {
     mutating func put(
-        _ key: Key, _ record: Record, replacing storedVersion: Found<Version>, origin: RecentRecords.Origin = .written,
+        _ key: Key, _ record: Record, replacing storedVersion: LookupResult<Version>,
+        origin: RecentRecords.Origin = .written,
         store: inout some ReplicaStore
     ) {
         if !backups.isEmpty { backups.preserveOldRecord(key, storedVersion, before: record.version, store: store) }
@@ -51,7 +52,7 @@ extension ReplicaState {
         case .found, .corrupt, .unreadable:
             break
         }
-        let lookup: Found<Record> = if case .corrupt = storedVersion { .corrupt } else { store.record(of: key) }
+        let lookup: LookupResult<Record> = if case .corrupt = storedVersion { .corrupt } else { store.record(of: key) }
         switch lookup {
         case .found(let storedRecord):
             if record.version > storedRecord.version { put(key, record, replacing: storedVersion, store: &store) }
@@ -113,16 +114,16 @@ extension ReplicaState {
     mutating func promise(_ ballot: Ballot, store: some ReplicaStore) {
         recentChanges.beginBallot(ballot)
         state.promised = ballot
-        recordDigestAtPromise(store: store)
+        markRecentChanges(store: store)
     }
 
-    mutating func recordDigestAtPromise(store: some ReplicaStore) {
+    mutating func markRecentChanges(store: some ReplicaStore) {
         recentChanges.setMark(state.promised, digest: store.digest)
     }
 
     /// This node's digest at the time when it first promised this ballot; after a restart, the current digest.
     mutating func digestAtPromise(store: some ReplicaStore) -> PartitionDigest {
-        if recentChanges.mark?.ballot != state.promised { recordDigestAtPromise(store: store) }
+        if recentChanges.mark?.ballot != state.promised { markRecentChanges(store: store) }
         return recentChanges.mark?.digest ?? store.digest
     }
 }

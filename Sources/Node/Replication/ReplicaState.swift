@@ -27,6 +27,7 @@ struct ReplicaState: Sendable {
     var claimMismatchCount: UInt64 = 0
     /// The peers whose connection closed, in ascending order.
     private(set) var disconnectedPeers: [NodeID] = []
+    /// Whether this node, when it leads, may start to repair a member.
     var mayBeginRepair = true
     /// Whether no client requests would have to wait behind a repair's copies.
     var hasNoClientLoad = false
@@ -38,7 +39,7 @@ struct ReplicaState: Sendable {
     var stoppingNodes: [NodeID] = []
     /// The time until which this node keeps a leadership that it would otherwise transfer.
     var keepsLeadershipUntil: UInt64 = 0
-    private var lastWalkRound: UInt64 = 0
+    private var lastSyncRound: UInt64 = 0
     private var lastQueryRound: UInt64 = 0
 
     init(node: NodeID, policy: ReplicationPolicy, settings: MachineSettings, store: some ReplicaStore) {
@@ -51,12 +52,12 @@ struct ReplicaState: Sendable {
         logTransfer = LogTransfer(promised: store.state.promised)
         recentChanges = RecentChanges(
             capacity: settings.recentChanges,
-            last: store.lastChanges(limit: max(settings.recentChanges, RecentChanges.minimumRememberedCount)),
+            lastChanges: store.lastChanges(limit: max(settings.recentChanges, RecentChanges.minimumRememberedCount)),
             // The version after which the list of recent changes is complete. An empty member has no such version,
             // because it may have joined after many changes. A member with records may have missed changes since its
             // last promise.
-            newest: store.digest == PartitionDigest()
-                ? nil : max(store.newest, Version(ballot: state.promised, sequence: 0)))
+            highestVersion: store.digest == PartitionDigest()
+                ? nil : max(store.highestVersion, Version(ballot: state.promised, sequence: 0)))
     }
 
     var isMember: Bool { state.membership.contains(localNode) }
@@ -119,9 +120,9 @@ struct ReplicaState: Sendable {
     private var membersWithSpace: Electorate.Set { fullNodes.reduce(reachable) { $0 & ~electorate.bit(of: $1) } }
 
     /// The next round number for a request for recent versions, a page of a walk, or a page of copies.
-    mutating func newWalkRound() -> UInt64 {
-        lastWalkRound += 1
-        return lastWalkRound
+    mutating func newSyncRound() -> UInt64 {
+        lastSyncRound += 1
+        return lastSyncRound
     }
 
     /// The next round number for a query of a single key.
@@ -137,7 +138,7 @@ struct ReplicaState: Sendable {
     }
 
     /// The key's record; `.unreadable` unless `attest` shows that it is the record that this replica stored last.
-    mutating func attestedRecord(of key: Key, store: some ReplicaStore) -> Found<Record> {
+    mutating func attestedRecord(of key: Key, store: some ReplicaStore) -> LookupResult<Record> {
         let found = store.record(of: key)
         guard found.isDefinite else { return found }
         guard case .intact = attest(key, is: found.value?.version, store: store) else { return .unreadable }

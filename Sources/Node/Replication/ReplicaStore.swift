@@ -10,14 +10,14 @@ public protocol ReplicaStore {
     var isStateDurable: Bool { get }
     /// An upper bound for every version that was ever put into this store, including before a restart, even if the
     /// version's record is gone.
-    var newest: Version { get }
+    var highestVersion: Version { get }
     /// The digest of all records put and not purged, whether or not the backend still has them.
     var digest: PartitionDigest { get }
     /// The seed of the hash function that the digest uses. It is the same on every member.
     var digestSeed: UInt64 { get }
 
     /// The transaction record as last saved.
-    var register: Found<Register> { get }
+    var register: LookupResult<Register> { get }
 
     /// The highest version that the replica had stored when it was quarantined; `nil` if it is not quarantined.
     var quarantine: Version? { get }
@@ -26,12 +26,12 @@ public protocol ReplicaStore {
     /// O(1).
     func sum(ofBucket bucket: Int) -> UInt64
 
-    func version(of key: Key) -> Found<Version>
-    func record(of key: Key) -> Found<Record>
+    func version(of key: Key) -> LookupResult<Version>
+    func record(of key: Key) -> LookupResult<Record>
 
     /// Stores a record. `replacing` is the stored version, as far as it is known. `.absent` and `.found` are trusted
     /// and cost no lookup. With any other value, the store itself determines which version to subtract from its digest.
-    mutating func put(_ key: Key, _ record: Record, replacing: Found<Version>)
+    mutating func put(_ key: Key, _ record: Record, replacing: LookupResult<Version>)
     /// Completes one earlier `put` that could not look up the version that it replaced, because the backend was
     /// unavailable: looks up that version and corrects the digest. Until all such puts are completed, `versions`
     /// returns `.unreadable`.
@@ -80,11 +80,11 @@ public protocol ReplicaStore {
 
     /// The keys after `after` with their unverified versions; `.zero` is an unreadable version. The page either extends
     /// to `last` or has at least `limit` entries.
-    func versions(after: Key?, through last: Key?, limit: Int) -> Found<WalkPage>
+    func versions(after: Key?, through last: Key?, limit: Int) -> LookupResult<WalkPage>
 
     /// Finishes a verified page of keys and versions for sending: records that are known to fail their checksum get the
     /// version `.zero`.
-    func walked(_ page: WalkPage, after: Key?) -> WalkPage
+    func finishWalkPage(_ page: WalkPage, after: Key?) -> WalkPage
 
     /// The tombstones among the next `limit` keys after `after`, in ascending order of key. Returns `nil` if the store
     /// can't be read, or if the cost of a page would not be bounded by the keys that it examines.
@@ -106,7 +106,7 @@ extension ReplicaStore {
 }
 
 /// The result of a lookup in a store.
-public enum Found<Value: Sendable>: Sendable {
+public enum LookupResult<Value: Sendable>: Sendable {
     case absent
     case found(Value)
     /// The stored record fails verification. It counts as neither present nor absent, and is replaced.
@@ -128,5 +128,5 @@ public enum Found<Value: Sendable>: Sendable {
     }
 }
 
-extension Found: Equatable where Value: Equatable {}
-extension Found: Hashable where Value: Hashable {}
+extension LookupResult: Equatable where Value: Equatable {}
+extension LookupResult: Hashable where Value: Hashable {}

@@ -8,7 +8,7 @@ struct ResponseProgress: Sendable {
 
     /// Whether the request with this number is presumably still queued on the link, and not lost.
     /// - Parameter timeout: the milliseconds without a response after which every request counts as lost.
-    func isQueued(_ number: UInt64, now: UInt64, timeout: UInt64) -> Bool {
+    func isRequestQueued(_ number: UInt64, now: UInt64, timeout: UInt64) -> Bool {
         lastResponse.map { number > $0.number && now < $0.at + timeout } ?? false
     }
 }

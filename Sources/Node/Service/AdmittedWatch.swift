@@ -13,16 +13,18 @@ package struct AdmittedWatch: Sendable {
     let mayContinue: @Sendable () -> Bool
 
     /// Creates the encoder that turns this watch's positions into the IDs from which a client can resume.
-    package func makeIDs(for grant: Grant) -> WatchIDs { WatchIDs(node: node, readOnlyToken: grant.readOnlyTokenName) }
+    package func makeIDEncoder(for grant: Grant) -> WatchIDEncoder {
+        WatchIDEncoder(node: node, readOnlyToken: grant.readOnlyTokenName)
+    }
 
     /// Delivers changes as `NodeService.watch` does. Also returns when the token is revoked or the process stops.
     /// Call it only once.
     package func run(fastPath: WatchFastPath? = nil, deliver: (WatchReport) async throws -> Void) async throws {
         defer { withExtendedLifetime(permit) {} }
         var request: WatchRequest = request
-        request.shortcut = fastPath
+        request.fastPath = fastPath
         if let trySend = fastPath?.trySend {
-            request.shortcut?.trySend = { [mayContinue] in mayContinue() && trySend($0) }
+            request.fastPath?.trySend = { [mayContinue] in mayContinue() && trySend($0) }
         }
         do {
             try await node.watch(request) { report in

@@ -170,7 +170,7 @@ package final class BatchRun: Sendable {
         update { state in
             var kept: OperationResult? = result
             if let result, !operations[index].isWrite, case .value = result.outcome {
-                kept = state.admit(valueOf: result.outcome.valueBytes) ? lease.admit(result) : nil
+                kept = state.admit(valueOf: result.outcome.valueBytes) ? lease.reserveOrReject(result) : nil
             }
             if state.results.isEmpty { state.results.reserveCapacity(min(state.unfinishedCount, Self.window)) }
             state.results.append((index, kept))

@@ -18,7 +18,7 @@ struct ExpiryChange {
         func remainingMilliseconds() -> Int { max(1, Int((deadline - .now) / .milliseconds(1))) }
         repeat {
             defer { lease.forceResize(to: 0) }
-            var result = await node.read(key, timeout: remainingMilliseconds()) { lease.admit($0) }
+            var result = await node.read(key, timeout: remainingMilliseconds()) { lease.reserveOrReject($0) }
             // Only the read has been attempted, so the change was certainly not applied.
             if case .unknown = result.outcome { result.outcome = .rejected(.timeout) }
             guard case .value(let record) = result.outcome, let value = record.value else { return result }

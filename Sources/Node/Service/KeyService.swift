@@ -100,7 +100,7 @@ public final class KeyService: Sendable {
     func admitIfLarge(_ result: OperationResult, _ grant: Grant) -> (result: OperationResult, lease: MemoryLease)? {
         guard result.outcome.valueBytes > MemoryBudget.exemptBytes else { return nil }
         let lease = MemoryLease(responseBudget, readOnlyTokenName: grant.readOnlyTokenName)
-        return (lease.admit(result), lease)
+        return (lease.reserveOrReject(result), lease)
     }
 
     /// Runs an operation as `submit` does, and waits for its result.
@@ -115,7 +115,9 @@ public final class KeyService: Sendable {
         } else {
             try rules.check(operation, timeout: timeout, grant)
         }
-        if case .get(let key) = operation { return (await node.read(key, timeout: timeout) { lease.admit($0) }, nil) }
+        if case .get(let key) = operation {
+            return (await node.read(key, timeout: timeout) { lease.reserveOrReject($0) }, nil)
+        }
         let write = KeyWrite(
             service: node, operation: operation, keepsExpiry: keepsExpiry, isTraced: isTraced, timeout: timeout)
         return await write.run()
@@ -238,7 +240,7 @@ public final class KeyService: Sendable {
         timeout: Int, as grant: Grant
     ) async throws(ServiceError) -> (PrefixProgress, failure: Outcome?) {
         try rules.check(prefix: prefix, isWrite: action != .count, timeout: timeout, grant)
-        let scan = PrefixScan(node: node, prefix: prefix, range: range, timeout: timeout, among: prefixScans)
+        let scan = PrefixScan(node: node, prefix: prefix, range: range, timeout: timeout, admittedBy: prefixScans)
         try await prefixScans.enter(as: grant)
         defer { prefixScans.leave(as: grant) }
         return try await scan.run(from: PrefixProgress(after: after, pass: pass), deletes: action == .delete)

@@ -20,7 +20,7 @@ extension NodeService {
 extension MemoryLease {
     /// Reserves memory for the value of a get, and returns the result. Returns an `.overloaded` rejection instead if
     /// the memory is not available.
-    func admit(_ result: OperationResult) -> OperationResult {
+    func reserveOrReject(_ result: OperationResult) -> OperationResult {
         guard case .value = result.outcome else { return result }
         // The reservation includes the response's other fields, so that an admitted value is rarely rejected after it
         // was encoded.

@@ -53,7 +53,7 @@ struct PrefixScan: Sendable {
 
     /// Creates a scan whose timeout starts now.
     /// - Parameter timeout: in milliseconds.
-    init(node: any NodeService, prefix: [UInt8], range: KeyRange, timeout: Int, among scanQueue: ReadQueue) {
+    init(node: any NodeService, prefix: [UInt8], range: KeyRange, timeout: Int, admittedBy scanQueue: ReadQueue) {
         let (now, limit) = (ContinuousClock.now, Duration.milliseconds(timeout))
         self.node = node
         self.prefix = prefix

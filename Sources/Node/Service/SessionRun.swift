@@ -81,7 +81,7 @@ struct SessionRun: Sendable {
         let result: OperationResult = await node.read(key, timeout: remainingMilliseconds) { result in
             guard case .value(let record) = result.outcome,
                 result.outcome.valueBytes > ServiceLimits.maximumSessionValueBytes
-            else { return lease.admit(result) }
+            else { return lease.reserveOrReject(result) }
             return OperationResult(outcome: .conditionFailed(current: record.version), leader: result.leader)
         }
         // Only the read has been attempted, so the operation was certainly not applied.

@@ -79,10 +79,10 @@ struct Degradation {
     /// Compares the free bytes with the reserve. Once the disk is low on space, that state clears only when free space
     /// reaches 125% of the reserve. The extra 25% is waived once most of the data is deleted, because a small disk may
     /// not have that much space even when empty.
-    /// - Parameter stored: the size of the backend's data, in bytes.
-    mutating func updateFreeSpace(_ freeBytes: UInt64, reserve: UInt64, stored: UInt64 = 0) {
-        peakStoredBytes = lowSpaceDegradation == nil ? stored : max(peakStoredBytes, stored)
-        let hasShrunk = stored < peakStoredBytes / 2
+    /// - Parameter storedBytes: the size of the backend's data, in bytes.
+    mutating func updateFreeSpace(_ freeBytes: UInt64, reserve: UInt64, storedBytes: UInt64 = 0) {
+        peakStoredBytes = lowSpaceDegradation == nil ? storedBytes : max(peakStoredBytes, storedBytes)
+        let hasShrunk = storedBytes < peakStoredBytes / 2
         let needed = hasShrunk ? reserve : Self.freeBytesToResumeWrites(reserve: reserve)
         isLowAfterDeletes = hasShrunk && freeBytes < needed
         if freeBytes < (lowSpaceDegradation == nil ? reserve : needed) {

@@ -37,7 +37,7 @@ extension NodeStorage {
             }
         case .prefetched:
             view.prefetcher.collectCompletedReads()
-        case .corruptRecord, .unreadable, .inconsistent, .unverified, .unreachable, .scrubbed, .expired:
+        case .corruptRecord, .unreadable, .inconsistent, .unverified, .lookupFailed, .scrubbed, .expired:
             break  // `NodeCore` handles these events.
         }
     }
@@ -102,7 +102,7 @@ extension NodeStorage {
         guard view.isFlushing, degradations.flushErrorCode == .full, pendingFlushJob == nil, durable == appended,
             !view.active.isEmpty, view.deferredLookups.isEmpty,
             // Merge early if there are many deletes, so that they do not use up the journal's space before freeing any.
-            flushSchedule.mayMergeFlush || view.active.journalBytes >= reserveUnit, flusher.withdrawJob()
+            flushSchedule.mayMergeFlush || view.active.journalBytes >= reserveUnitBytes, flusher.withdrawJob()
         else { return false }
         view.cancelFlush()
         return true
@@ -133,7 +133,7 @@ extension NodeStorage {
             let parts = BackendRegister.partCount(forLength: register.entries.reduce(64) { $0 + $1.bytes })
             if parts > 1 { view.registerPartCounts[partition] = max(parts, view.registerPartCounts[partition] ?? 1) }
         }
-        job.largeMetadataBytes = reserveUnit
+        job.largeMetadataBytes = reserveUnitBytes
         job.deletesFirst = degradations.flushErrorCode == .full
         return job
     }

@@ -43,7 +43,7 @@ extension NodeStorage {
 
     /// The size of one ballast file, which is also the unit of the other space reserves; see
     /// `Reserves.defaultUnitBytes`.
-    package var reserveUnit: Int { directory.ballast.fileBytes }
+    package var reserveUnitBytes: Int { directory.ballast.fileBytes }
 
     /// The state of the disk. Reading it takes no lock.
     package var diskCondition: SpacePolicy.Disk {
@@ -60,7 +60,7 @@ extension NodeStorage {
             writeBuffer: !isOverLimit ? .belowLimit : isFarOverLimit ? .overTwiceLimit : .overLimit,
             flushBacklog: !isOverUnflushedLimit ? .belowLimit : isFarOverUnflushedLimit ? .overTwiceLimit : .overLimit,
             isFlushBlocked: degradations.isBackendBlocked, acceptsDeletesOnly: acceptsDeletesOnly,
-            space: bytes > reserveUnit / 2 ? freeSpace : nil)
+            space: bytes > reserveUnitBytes / 2 ? freeSpace : nil)
     }
 
     /// The disk's free and reserved space; `nil` if the disk does not report its size.
@@ -74,7 +74,7 @@ extension NodeStorage {
             journalReserveLeft: journalMetrics.remainingReserveBytes,
             journalReserveCapacity: journalMetrics.reserveCapacity,
             acceptedWhileFull: view.unflushedJournalBytes - unflushedBytesBeforeFull, ballast: space.ballastBytes,
-            ballastFileSize: reserveUnit,
+            ballastFileSize: reserveUnitBytes,
             usedBallast: directory.ballast.usedBytes, isBallastShort: directory.ballast.isShort)
     }
 
@@ -96,7 +96,7 @@ extension NodeStorage {
 
     private var diskReserve: UInt64 {
         Reserves.diskReserveBytes(
-            configured: settings.reserveBytes, volume: directory.ballast.lastMeasurement?.volumeBytes ?? 0)
+            configured: settings.reserveBytes, volumeBytes: directory.ballast.lastMeasurement?.volumeBytes ?? 0)
     }
 
     /// Updates the measurements in `freeSpace`, which are otherwise a second or two old. Makes one system call.
@@ -138,7 +138,7 @@ extension NodeStorage {
         let backend = try flusher.statistics(refreshing: shouldRefresh)
         if shouldRefresh {
             journal.changeSpares(.check)
-            moveSpace.noteStatisticsRequest(staged: stagedBytes)
+            moveSpace.recordStatisticsRequest(staged: stagedBytes)
         }
         updateSpaceState(backend)
         degradations.setBackendNotice(backend.notice)
@@ -181,7 +181,7 @@ extension NodeStorage {
         }
         guard reserve > 0 else { return }
         let stored = metrics.bytesOnDisk - min(metrics.bytesReusable, metrics.bytesOnDisk)
-        degradations.updateFreeSpace(bytes, reserve: reserve, stored: stored)
+        degradations.updateFreeSpace(bytes, reserve: reserve, storedBytes: stored)
         // Delete the journal's spare files only if deletes have not freed enough space, and the spare files would
         // restore the reserve. In all other cases the journal keeps them, because it could not allocate them again on a
         // full disk.

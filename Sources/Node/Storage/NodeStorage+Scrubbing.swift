@@ -21,7 +21,7 @@ extension NodeStorage {
     ) throws(StorageError) -> ScrubThread? {
         guard settings.scrubBytesPerSecond > 0 else { return nil }
         let scrubber = Scrubber(
-            backend, partitions: partitions, first: driver == .threads ? Int.random(in: 0..<partitions) : 0,
+            backend, partitions: partitions, firstPartition: driver == .threads ? Int.random(in: 0..<partitions) : 0,
             seed: settings.seed,
             limits: Scrubber.Limits(
                 bytesPerSecond: settings.scrubBytesPerSecond, passIntervalMilliseconds: settings.scrubPassMilliseconds),

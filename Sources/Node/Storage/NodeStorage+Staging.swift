@@ -3,7 +3,7 @@ public import KVProtocols
 extension NodeStorage {
     /// The size at which a journal frame (a batch of entries) is closed, so that only a large record needs a large
     /// segment.
-    private var frameLimitBytes: Int { 4 * reserveUnit }
+    private var frameLimitBytes: Int { 4 * reserveUnitBytes }
 
     // MARK: Staging
 
@@ -102,7 +102,7 @@ extension NodeStorage {
     }
 
     private func stage(_ append: (JournalFrame) -> Int) {
-        if view.active.journalBytes == 0 { flushSchedule.noteFirstChange(after: appended) }
+        if view.active.journalBytes == 0 { flushSchedule.recordFirstChange(after: appended) }
         appended += 1
         // After a failure nothing becomes durable, so keeping the bytes would only use memory.
         guard failure == nil, !isStopped else { return }

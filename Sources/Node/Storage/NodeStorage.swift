@@ -190,22 +190,22 @@ public final class NodeStorage {
         usesFilePerRecord = backend.capabilities.durable && !backend.capabilities.atomicBatches
         degradations = Degradation(path: directory.path)
         flushSchedule = FlushSchedule(flushDelayMilliseconds: settings.flushDelayMilliseconds)
-        var opening = try StorageRecovery(
+        var recovery = try StorageRecovery(
             backend: backend, partitionCount: partitions, seed: settings.seed, directoryID: directory.identity,
             versionCache: versionCache)
-        let recovered = try opening.replay(directory.journal, segmentBytes: settings.segmentBytes)
-        view = opening.view
-        manifest = StorageManifest(opening.view)
-        inconsistentPartitions = opening.inconsistentPartitions.sorted().map { PartitionID(UInt16($0)) }
+        let recovered = try recovery.replay(directory.journal, segmentBytes: settings.segmentBytes)
+        view = recovery.view
+        manifest = StorageManifest(recovery.view)
+        inconsistentPartitions = recovery.inconsistentPartitions.sorted().map { PartitionID(UInt16($0)) }
         let ballast = directory.ballast
         ballast.measureFreeSpace()
         let recoveredJournal = try Journal(
             recovered, segmentBytes: settings.segmentBytes,
-            reserveLengths: settings.reserves.journalLengths(volume: ballast.lastMeasurement?.volumeBytes ?? 0),
-            unit: ballast.fileBytes, clock: clock, freeBallast: { ballast.freeSome() })
+            reserveLengths: settings.reserves.journalLengths(volumeBytes: ballast.lastMeasurement?.volumeBytes ?? 0),
+            reserveUnitBytes: ballast.fileBytes, clock: clock, freeBallast: { ballast.freeSome() })
         appended = recoveredJournal.durablePosition
         durable = recoveredJournal.durablePosition
-        flushedPosition = opening.appliedPosition ?? recoveredJournal.durablePosition
+        flushedPosition = recovery.appliedPosition ?? recoveredJournal.durablePosition
         currentFrame = JournalFrame(firstPosition: recoveredJournal.durablePosition + 1)
         journal = try JournalThread(
             recoveredJournal, driver: driver, retryMilliseconds: settings.retryMilliseconds, ballast: ballast,

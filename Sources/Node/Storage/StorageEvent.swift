@@ -35,7 +35,7 @@ public enum StorageEvent: Sendable {
     case scrubbed(ScrubPass)
     /// A scan with this request returned the key, but a lookup did not find it. The backend's index is corrupt, or the
     /// key was just purged.
-    case unreachable(Key, ScanRequest)
+    case lookupFailed(Key, ScanRequest)
     /// The reader threads have completed some background reads of the backend.
     case prefetched
 }

@@ -2,14 +2,14 @@ internal import KVPeers
 internal import KVProtocols
 
 /// Encodes a `JournalMessage`, by which nodes detect a rolled-back data directory. The tag is followed by nothing
-/// (`query`), a `JournalMark` (`reached`), or a flag and an optional mark (`remembered`). A mark is a durable position
-/// in a node's journal. It is encoded as the node as u32, then incarnation, boot, nonce and position as u64.
+/// (`query`), a `JournalMark` (`reached`), or a flag and an optional mark (`lastKnownMark`). A mark is a durable
+/// position in a node's journal. It is encoded as the node as u32, then incarnation, boot, nonce and position as u64.
 extension PeerSink {
     mutating func put(journal message: JournalMessage) {
         switch message {
         case .query:
             put(PeerTag.journalQuery.rawValue)
-        case .remembered(let mark):
+        case .lastKnownMark(let mark):
             put(PeerTag.journalRemembered.rawValue)
             put(UInt8(mark == nil ? 0 : 1))
             if let mark { put(mark: mark) }

@@ -7,6 +7,8 @@ internal import NIOCore
 /// rarely. A node still detects a failed peer within `timeout`, because the peer's pings stop on the connection that
 /// the peer dialed.
 struct KeepAlive {
+    /// What to do after a tick. `idlePing` announces that the accepting side will ping rarely from now on. `largePings`
+    /// sends pings that together exceed a jumbo frame, to detect a wrong MTU.
     enum Action { case none, ping, idlePing, largePings, close }
 
     struct Intervals {
@@ -15,7 +17,7 @@ struct KeepAlive {
 
         init(_ settings: PeerNetworkSettings) {
             pingInterval = TimeAmount(settings.ping * 3 / 4)
-            timeout = TimeAmount(settings.silence)
+            timeout = TimeAmount(settings.readTimeout)
         }
 
         var idleDialerPingInterval: TimeAmount { .nanoseconds(timeout.nanoseconds / 2) }

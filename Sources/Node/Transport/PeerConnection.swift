@@ -134,7 +134,7 @@ final class PeerConnection: ChannelInboundHandler {
             _ = try frame.withUnsafeReadableBytes { bytes throws(PeerCodecError) in
                 try PeerCodec.decode(bytes, into: &messages)
             }
-            guard messages.count == 1, case .journal(.remembered(let mark?)) = messages[0] else {
+            guard messages.count == 1, case .journal(.lastKnownMark(let mark?)) = messages[0] else {
                 throw .malformed(.hello)
             }
             hub.handleBootRejection(with: mark, on: self)

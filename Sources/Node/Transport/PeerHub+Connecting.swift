@@ -90,7 +90,7 @@ extension PeerHub {
     // MARK: - Timers
 
     private func startTicking() {
-        let interval = TimeAmount(min(settings.ping, settings.silence) / 4)
+        let interval = TimeAmount(min(settings.ping, settings.readTimeout) / 4)
         tickedAt = .now()
         ticker = loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in self.tick() }
     }
@@ -100,7 +100,7 @@ extension PeerHub {
         let now = NIODeadline.now()
         // A late tick means that this process was paused or busy. It proves nothing about the peers, whose messages may
         // not have been read yet.
-        let wasDelayed = now - tickedAt > TimeAmount(settings.silence / 2)
+        let wasDelayed = now - tickedAt > TimeAmount(settings.readTimeout / 2)
         tickedAt = now
         let (intervals, mayIdle) = (KeepAlive.Intervals(settings), level >= ClusterLevel.fewerIdlePings)
         let isIdleRound = now >= nextIdlePingsAt

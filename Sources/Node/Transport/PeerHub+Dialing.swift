@@ -20,8 +20,8 @@ extension PeerHub {
         if let response = nameResolver.cachedResultOrStartLookup(link.address.host) {
             return handleResolution(link, response)
         }
-        guard link.lastDialedAddress ?? link.lastInboundAddress != nil else { return }
-        loop.assumeIsolated().scheduleTask(in: TimeAmount(settings.nameTimeout)) {
+        guard link.lastReachedAddress ?? link.lastInboundAddress != nil else { return }
+        loop.assumeIsolated().scheduleTask(in: TimeAmount(settings.dnsTimeout)) {
             guard link.dialGeneration == generation, link.isResolvingHost else { return }
             self.connect(link, self.lastKnownAddresses(link))
         }
@@ -57,7 +57,7 @@ extension PeerHub {
     /// last connected from. The caller replaces the port, because a peer connects from a random port, but listens on
     /// the port in the cluster map.
     private func lastKnownAddresses(_ link: PeerLink) -> [SocketAddress] {
-        guard let lastReached = link.lastDialedAddress else { return link.lastInboundAddress.map { [$0] } ?? [] }
+        guard let lastReached = link.lastReachedAddress else { return link.lastInboundAddress.map { [$0] } ?? [] }
         guard let lastSeen = link.lastInboundAddress, lastSeen.ipAddress != lastReached.ipAddress else {
             return [lastReached]
         }
@@ -127,21 +127,22 @@ extension PeerHub {
         logger.debug(
             "failed to connect to peer",
             metadata: [
-                "kv.peer_id": "\(link.address.node)", "kv.address": "\(link.address.place)", "kv.error": "\(cause)",
+                "kv.peer_id": "\(link.address.node)", "kv.address": "\(link.address.hostAndPort)",
+                "kv.error": "\(cause)",
             ])
         redialLater(link)
     }
 
     func redialLater(_ link: PeerLink) {
         guard phase == .running, links[link.address.node] === link, link.scheduledRedial == nil else { return }
-        // The backoff is reset only if the link had stayed up for at least `settings.silence`.
-        if let since = link.establishedAt, NIODeadline.now() - since >= TimeAmount(settings.silence) {
+        // The backoff is reset only if the link had stayed up for at least `settings.readTimeout`.
+        if let since = link.outgoingEstablishedAt, NIODeadline.now() - since >= TimeAmount(settings.readTimeout) {
             link.redialDelay = settings.redialMinimum
             link.failedDialCount = 0
         } else {
             link.failedDialCount += 1
         }
-        link.establishedAt = nil
+        link.outgoingEstablishedAt = nil
         link.scheduledRedial = loop.assumeIsolated().scheduleTask(in: link.nextRedialDelay(settings)) {
             link.scheduledRedial = nil
             self.dial(link)

@@ -36,7 +36,7 @@ extension PeerHub {
         metadata["kv.error"] = "\(failure.cause)"
         // The address has worked before and the machine responds, so the process has exited. The controller reports the
         // node as down, so a notice is enough here.
-        if link.lastDialedAddress != nil,
+        if link.lastReachedAddress != nil,
             failure.cause == failureDescription(for: IOError(errnoCode: ECONNREFUSED, reason: "connect"))
         {
             return logger.notice("peer is down", metadata: metadata)
@@ -49,7 +49,7 @@ extension PeerHub {
     }
 
     private func metadata(_ link: PeerLink) -> Logger.Metadata {
-        ["kv.peer": "\(link.address.name)", "kv.address": "\(link.address.place)"]
+        ["kv.peer": "\(link.address.name)", "kv.address": "\(link.address.hostAndPort)"]
     }
 
     private func linkFailure(of link: PeerLink, isLasting: Bool) -> PeerLinkFailure {

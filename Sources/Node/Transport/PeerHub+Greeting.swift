@@ -14,7 +14,7 @@ extension PeerHub {
             // Until both sides have the same cluster map, unknown peers are normal.
             let isExpected = !hasIdentity || links[hello.identity.node] == nil
             reportRejection(reason, level: isExpected ? .info : .warning)
-            sendMarkIfRolledBack(hello, on: connection)
+            sendMarkIfBootRejected(hello, on: connection)
             connection.close(sendingReason: "node \(identity.name): \(reason)")
             return
         }
@@ -40,7 +40,7 @@ extension PeerHub {
     /// peer announced to this node, so that the peer can detect a rollback of its data directory. A peer with a higher
     /// boot counter gets the mark too, because this node's connection to the peer's previous process may stay open for
     /// longer than the new process waits for marks.
-    private func sendMarkIfRolledBack(_ hello: PeerHello, on connection: PeerConnection) {
+    private func sendMarkIfBootRejected(_ hello: PeerHello, on connection: PeerConnection) {
         guard hello.level >= ClusterLevel.rollbackDetection, let link = links[hello.identity.node],
             let mark = link.mark,
             mark.belongs(to: hello.identity), isCertified(connection, as: link),
@@ -48,7 +48,7 @@ extension PeerHub {
         else { return }
         var position = 0
         let frame = PeerCodec.frame(
-            of: [.journal(.remembered(mark))], from: &position, allocator: connection.channel.allocator)
+            of: [.journal(.lastKnownMark(mark))], from: &position, allocator: connection.channel.allocator)
         if let frame { connection.sendFrame(frame.buffer) }
     }
 
@@ -56,7 +56,7 @@ extension PeerHub {
     func handleBootRejection(with mark: JournalMark, on connection: PeerConnection) {
         guard case .dialled(let node) = connection.role, let link = links[node], isCertified(connection, as: link)
         else { return connection.close() }
-        onEvent(.received(from: node, [.journal(.remembered(mark))]))
+        onEvent(.received(from: node, [.journal(.lastKnownMark(mark))]))
     }
 
     /// Whether the connection's certificate is valid for the link's peer. Always `true` without TLS.
@@ -82,8 +82,8 @@ extension PeerHub {
         markEstablished(hello, on: connection)
         closeStaleConnections(of: link)
         connection.outbox = link.outbox
-        link.establishedAt = .now()
-        link.lastDialedAddress = connection.channel.remoteAddress
+        link.outgoingEstablishedAt = .now()
+        link.lastReachedAddress = connection.channel.remoteAddress
         link.dialFailure = nil
         reportStateChange(link)
         connection.sendQueuedMessages()
@@ -151,7 +151,7 @@ extension PeerHub {
         case nil: return nil
         case .rolledBack: return Self.rollbackMessage(of: peer, after: link.bootCounters.highest)
         case .duplicate:
-            return "node \(peer.node) (\(peer.name)) is still connected at \(link.address.place): the caller has "
+            return "node \(peer.node) (\(peer.name)) is still connected at \(link.address.hostAndPort): the caller has "
                 + "just replaced it, or runs on a copy of its data directory"
         }
     }

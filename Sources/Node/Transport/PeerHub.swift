@@ -169,7 +169,7 @@ final class PeerHub: @unchecked Sendable {
         recentRejections.removeAll { $0.until <= now }
         guard !recentRejections.contains(where: { $0.text == reason }) else { return }
         if recentRejections.count >= 32 { recentRejections.removeFirst() }
-        recentRejections.append((reason, now + TimeAmount(settings.repeatReason)))
+        recentRejections.append((reason, now + TimeAmount(settings.rejectionReportInterval)))
         logger.log(level: level, "peer rejected", metadata: ["kv.reason": "\(reason)"])
         onEvent(.rejected(reason))
     }

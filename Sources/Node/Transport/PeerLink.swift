@@ -19,12 +19,12 @@ final class PeerLink {
     var dialGeneration: UInt64?
     var scheduledRedial: Scheduled<Void>?
     var redialDelay: Duration
-    var establishedAt: NIODeadline?
+    var outgoingEstablishedAt: NIODeadline?
     /// Whether the current dial is waiting for the peer's host name to be resolved.
     var isResolvingHost = false
     /// The address at which the peer last accepted a connection from this node. It is a fallback for a host name that
     /// cannot be resolved.
-    var lastDialedAddress: SocketAddress?
+    var lastReachedAddress: SocketAddress?
     /// The address from which the peer last connected. It is a second fallback.
     var lastInboundAddress: SocketAddress?
     /// The number of failed dials since the last successful one.
@@ -63,7 +63,7 @@ final class PeerLink {
 
     /// Forgets the addresses of a peer that has moved.
     func forgetAddresses() {
-        (lastDialedAddress, lastInboundAddress) = (nil, nil)
+        (lastReachedAddress, lastInboundAddress) = (nil, nil)
         if isResolvingHost { (isResolvingHost, dialGeneration) = (false, nil) }
     }
 

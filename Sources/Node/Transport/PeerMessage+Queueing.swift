@@ -5,12 +5,14 @@ internal import KVReplication
 /// Identifies a replication message without comparing the data that it carries. A resent message has the same identity.
 struct MessageIdentity: Hashable, Sendable {
     enum Subject: Hashable, Sendable {
+        /// `predecessor` follows a promise, and describes the previous leader and its change log.
         case promise, predecessor
+        /// A transaction record.
         case register(sequence: UInt64)
         case record(Key, Version, isCopy: Bool)
         case copies(round: UInt64)
         case query(round: UInt64)
-        case known(round: UInt64)
+        case queryResult(round: UInt64)
         case page(round: UInt64)
         case versionsQuery(round: UInt64)
         case versions(round: UInt64)
@@ -52,7 +54,7 @@ extension PeerMessage {
             switch message {
             case .preVote, .preVoteGranted, .prepare, .promised, .confirm, .confirmed, .verify, .verified, .accepted,
                 .applied,
-                .wishToLead, .handOver, .resigned, .install, .rejected:
+                .leadershipRequest, .handOver, .resigned, .install, .rejected:
                 true
             default: false
             }
@@ -84,7 +86,7 @@ extension PeerMessage {
             case .copy(let key, let record): .record(key, record.version, isCopy: true)
             case .copyAll(let round, _): .copies(round: round)
             case .query(let round, _): .query(round: round)
-            case .known(let round, _, _): .known(round: round)
+            case .queryResult(let round, _, _): .queryResult(round: round)
             case .walked(let round, _): .page(round: round)
             case .recentVersions(let round, _, _, _): .versionsQuery(round: round)
             case .recentVersionsFound(let round, _): .versions(round: round)

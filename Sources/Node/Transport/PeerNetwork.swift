@@ -88,6 +88,8 @@ public final class PeerNetwork: PeerTransport {
         hub.loop.execute { [hub] in hub.setIdentity(identity) }
     }
 
+    /// Records the last durable journal position that a peer announced, so that the peer can later detect a rollback of
+    /// its data directory.
     public func remember(_ mark: JournalMark) {
         hub.loop.execute { [hub] in hub.links[mark.node]?.mark = mark }
     }
@@ -120,6 +122,7 @@ public final class PeerNetwork: PeerTransport {
     /// controller has this information.
     public func update(missedBy nodes: [NodeID]) { linkState.missedBy = nodes }
 
+    /// The live peers that cannot reach this node's peer address, according to the controller.
     public var missedBy: [NodeID] { linkState.missedBy }
 
     public var counters: PeerCounters { linkState.counters }

@@ -4,14 +4,14 @@ public struct PeerNetworkSettings: Hashable, Sendable {
     public var ping: Duration = .milliseconds(200)
     /// The read timeout: the time without input after which a connection is closed. It also applies to a connection on
     /// which no handshake has arrived.
-    public var silence: Duration = .milliseconds(1_000)
+    public var readTimeout: Duration = .milliseconds(1_000)
     /// The initial delay before redialing. It doubles up to `redialMaximum`, and is randomly shortened by up to half.
     public var redialMinimum: Duration = .milliseconds(20)
     /// The maximum delay between two dials. It is also the delay after a rejection.
     public var redialMaximum: Duration = .milliseconds(500)
     public var connectTimeout: Duration = .seconds(1)
     /// The timeout for resolving a host name if there is a known address to fall back on.
-    public var nameTimeout: Duration = .milliseconds(100)
+    public var dnsTimeout: Duration = .milliseconds(100)
     /// How long a link may be down before the failure is logged and marked `isLasting`. A shorter outage may just be a
     /// node that is starting.
     public var linkTimeout: Duration = .seconds(5)
@@ -24,7 +24,7 @@ public struct PeerNetworkSettings: Hashable, Sendable {
     /// immediately.
     public var maximumUnidentified = 64
     /// The minimum interval between reports of the same reason for rejecting a connection.
-    public var repeatReason: Duration = .seconds(10)
+    public var rejectionReportInterval: Duration = .seconds(10)
 
     public init() {}
 }

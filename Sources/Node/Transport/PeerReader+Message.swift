@@ -19,7 +19,7 @@ extension PeerReader {
         case .replyOutcome, .replyList, .replyReplica, .replyChanges, .replyChangesWithTransactions:
             return try reply(tag)
         case .journalQuery: return .journal(.query)
-        case .journalRemembered: return .journal(.remembered(try flag() ? try journalMark() : nil))
+        case .journalRemembered: return .journal(.lastKnownMark(try flag() ? try journalMark() : nil))
         case .journalReached: return .journal(.reached(try journalMark()))
         default: break
         }
@@ -73,12 +73,12 @@ extension PeerReader {
             return records.allSatisfy { $0.record.isIntact(for: $0.key) } ? .copyAll(round: round, records) : nil
         case .copiedAll: return .copiedAll(round: try number(UInt64.self))
         case .query: return .query(round: try number(UInt64.self), try key())
-        case .known:
+        case .queryResult:
             let round = try number(UInt64.self)
             let key = try key()
-            guard try flag() else { return .known(round: round, key, nil) }
+            guard try flag() else { return .queryResult(round: round, key, nil) }
             let record = try record()
-            return record.isIntact(for: key) ? .known(round: round, key, record) : nil
+            return record.isIntact(for: key) ? .queryResult(round: round, key, record) : nil
         case .register: return try register().map { .register($0) }
         case .promisedRegister:
             let digest = try digest()
@@ -106,7 +106,7 @@ extension PeerReader {
         case .walked: return .walked(round: try number(UInt64.self), try walkPage())
         case .recentVersions:
             return .recentVersions(
-                round: try number(UInt64.self), buckets: try number(UInt64.self), asPromised: try flag(),
+                round: try number(UInt64.self), buckets: try number(UInt64.self), asOfPromise: try flag(),
                 keys: try keys())
         case .recentVersionsFound:
             return .recentVersionsFound(round: try number(UInt64.self), try flag() ? try recentVersions() : nil)
@@ -116,7 +116,7 @@ extension PeerReader {
         case .predecessor: return .predecessor(try ballot(), try history())
         case .requestSaveCursor, .requestCursor, .replyCursor, .requestApplication, .replyApplication:
             throw .unknownTag(.message, tag.rawValue)
-        case .wishToLead: return .wishToLead
+        case .leadershipRequest: return .leadershipRequest
         case .handOver: return .handOver
         case .resigned: return .resigned
         case .install: return .install(try membership())
@@ -129,7 +129,7 @@ extension PeerReader {
         case .installWithQuorums: return .install(try membershipWithQuorums())
         case .rejected: return .rejected(try rejection())
         case .accept, .accepted, .confirm, .confirmed, .verify, .verified, .copy, .copied, .copyAll, .copiedAll, .query,
-            .known, .apply, .applied,
+            .queryResult, .apply, .applied,
             .journalQuery, .journalRemembered, .journalReached,
             .requestBackup, .replyBackup, .requestVersionFloor,
             .register, .promisedRegister, .requestOperation, .requestList, .requestReplica, .requestWatch,

@@ -194,7 +194,7 @@ extension PeerReader {
         switch tag {
         case .value: return .value(try record())
         case .absent: return .absent
-        case .passed: return .passed
+        case .barrierPassed: return .barrierPassed
         case .transacted:
             guard !isNested else { throw .malformed(.message) }
             let didTestsPass = try flag()

@@ -86,8 +86,8 @@ extension PeerSink {
             putHeader(.query, partition, header)
             put(round)
             put(key)
-        case .known(let round, let key, let record):
-            putHeader(.known, partition, header)
+        case .queryResult(let round, let key, let record):
+            putHeader(.queryResult, partition, header)
             put(round)
             put(key)
             put(record != nil)
@@ -99,7 +99,7 @@ extension PeerSink {
     private mutating func putInfrequent(_ partition: PartitionID, _ header: Header, _ message: Message) {
         switch message {
         case .accept, .accepted, .confirm, .confirmed, .verify, .verified, .copy, .copied, .copyAll, .copiedAll, .query,
-            .known, .apply, .applied:
+            .queryResult, .apply, .applied:
             break
         case .preVote(let membership, let isForced):
             putHeader(membership.isSized ? .preVoteWithQuorums : .preVote, partition, header)
@@ -137,11 +137,11 @@ extension PeerSink {
             putHeader(.walked, partition, header)
             put(round)
             put(page)
-        case .recentVersions(let round, let buckets, let asPromised, let keys):
+        case .recentVersions(let round, let buckets, let asOfPromise, let keys):
             putHeader(.recentVersions, partition, header)
             put(round)
             put(buckets)
-            put(asPromised)
+            put(asOfPromise)
             put(count: keys.count)
             for key in keys { put(key) }
         case .recentVersionsFound(let round, let versions):
@@ -162,11 +162,11 @@ extension PeerSink {
             putHeader(.purge, partition, header)
             put(key)
             put(version)
-        case .predecessor(let followed, let history):
+        case .predecessor(let lastLeaderBallot, let history):
             putHeader(.predecessor, partition, header)
-            put(followed)
+            put(lastLeaderBallot)
             put(history: history)
-        case .wishToLead: putHeader(.wishToLead, partition, header)
+        case .leadershipRequest: putHeader(.leadershipRequest, partition, header)
         case .handOver: putHeader(.handOver, partition, header)
         case .resigned: putHeader(.resigned, partition, header)
         case .install(let membership):

@@ -216,10 +216,10 @@ extension PeerSink {
             put(PeerOutcomeTag.value.rawValue)
             put(record)
         case .absent: put(PeerOutcomeTag.absent.rawValue)
-        case .passed: put(PeerOutcomeTag.passed.rawValue)
-        case .transacted(let holds, let outcomes):
+        case .barrierPassed: put(PeerOutcomeTag.barrierPassed.rawValue)
+        case .transacted(let testsPassed, let outcomes):
             put(PeerOutcomeTag.transacted.rawValue)
-            put(holds)
+            put(testsPassed)
             put(count: outcomes.count)
             for outcome in outcomes { put(outcome) }
         case .written(let version, let acks, let required, let value):

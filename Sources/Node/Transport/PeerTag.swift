@@ -12,7 +12,7 @@ enum PeerTag: UInt8 {
     case confirm = 9
     case confirmed = 10
     case query = 11
-    case known = 12
+    case queryResult = 12
     case digest = 13
     case digested = 14
     case walk = 15
@@ -20,7 +20,7 @@ enum PeerTag: UInt8 {
     case tombstone = 17
     case tombstoneHeld = 18
     case purge = 19
-    case wishToLead = 20
+    case leadershipRequest = 20
     case handOver = 21
     case resigned = 22
     case install = 23
@@ -113,7 +113,7 @@ enum PeerConditionTag: UInt8 {
 enum PeerOutcomeTag: UInt8 {
     case value = 1
     case absent = 2
-    case passed = 3
+    case barrierPassed = 3
     case written = 4
     case conditionFailed = 5
     case notANumber = 6

@@ -29,7 +29,7 @@ package final class LuaEngine: ScriptEngine {
     private weak var timedContext: CommandContext?
     /// When the running script is stopped, in nanoseconds on the clock of `kv_lua_now`.
     private var deadline: UInt64 = 0
-    private var grantedMilliseconds: UInt64 = 0
+    private var timeLimitMilliseconds: UInt64 = 0
 
     package convenience init() { self.init(limits: Limits()) }
     package init(limits: Limits) { self.limits = limits }
@@ -80,9 +80,9 @@ package final class LuaEngine: ScriptEngine {
         if timedContext !== context {
             timedContext = context
             let isReadOnlyToken: Bool = context.environment.cursors.isServingReadOnlyToken
-            grantedMilliseconds = min(
+            timeLimitMilliseconds = min(
                 limits.timeoutMilliseconds, isReadOnlyToken ? limits.readOnlyTimeoutMilliseconds : .max)
-            deadline = kv_lua_now() + grantedMilliseconds * 1_000_000
+            deadline = kv_lua_now() + timeLimitMilliseconds * 1_000_000
         }
         return KVLuaBudget(deadline: deadline, memory: limits.memoryBytes)
     }
@@ -95,7 +95,7 @@ package final class LuaEngine: ScriptEngine {
         if let failure { throw failure }
         let exceededLimit =
             outcome == .outOfTime
-            ? "ran for more than \(grantedMilliseconds) ms" : "used more than \(limits.memoryBytes) bytes of memory"
+            ? "ran for more than \(timeLimitMilliseconds) ms" : "used more than \(limits.memoryBytes) bytes of memory"
         throw CommandAbort(
             CommandError(code: "BUSY", "the script \(exceededLimit) and was stopped; nothing was changed"))
     }

@@ -29,7 +29,7 @@ struct AdvertisedMaster {
 
     /// Returns the master's address for a reply to a client. Any listener can serve requests, so during an election
     /// this listener returns its own address rather than the address of a listener that may be down.
-    mutating func advertise() -> String {
+    mutating func addressToAdvertise() -> String {
         if isConfirmed, let agreedAddress { return agreedAddress }
         hasAdvertisedItself = true
         return ownAddress

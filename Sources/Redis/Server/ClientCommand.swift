@@ -56,7 +56,7 @@ enum ClientCommand {
         }
         let error = reason == "error" ? CommandError(code: "UNBLOCKED", "client unblocked via CLIENT UNBLOCK") : nil
         guard let target = listener.connections[Int(try arguments[2].integer())] else { return .count(0) }
-        if let token = session.readOnlyToken, token != target.session?.readOnlyToken {
+        if let token = session.readOnlyTokenName, token != target.session?.readOnlyTokenName {
             throw CommandError(code: "NOPERM", "a read-only token can only unblock its own clients")
         }
         return .count(target.unblock(with: error) ? 1 : 0)
@@ -109,7 +109,7 @@ enum ClientCommand {
                 qbuf=\(buffers.input) qbuf-free=\(buffers.spareInput) argv-mem=\(buffers.commands) \
                 multi-mem=\(session.transaction.bytes) rbs=0 rbp=0 obl=0 oll=\(buffers.outputPieces) \
                 omem=\(buffers.output) tot-mem=\(connection.bufferBytes) events=\(buffers.output > 0 ? "rw" : "r") \
-                cmd=\(session.activity.lastCommand) user=\(session.user) redir=-1 resp=\(session.version.rawValue) \
+                cmd=\(session.activity.lastCommand) user=\(session.user) redir=-1 resp=\(session.protocolVersion.rawValue) \
                 lib-name=\(labels.library?.text ?? "") lib-ver=\(labels.libraryVersion?.text ?? "")\n
                 """
         }

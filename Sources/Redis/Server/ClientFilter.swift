@@ -50,7 +50,7 @@ struct ClientFilter {
     }
 
     private func matches(_ session: Session, _ connection: Connection, _ caller: Session) -> Bool {
-        if let token = caller.readOnlyToken, token != session.readOnlyToken { return false }
+        if let token = caller.readOnlyTokenName, token != session.readOnlyTokenName { return false }
         if skipsCaller, session === caller { return false }
         if let id, id != session.id { return false }
         if let address, address != connection.address { return false }

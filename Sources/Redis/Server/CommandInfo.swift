@@ -33,7 +33,7 @@ enum CommandInfo {
     }
 
     private static func describe(_ command: Command) -> Reply {
-        var (flags, positions): ([String], [Int]) = ([], [0, 0, 0])
+        var (flags, keyPositions): ([String], [Int]) = ([], [0, 0, 0])
         if command.flags.contains(.write) { flags.append("write") }
         if !command.mayWrite, command.keys != .none, command.handler != nil { flags.append("readonly") }
         if command.flags.contains(.blocking) { flags.append("blocking") }
@@ -41,15 +41,15 @@ enum CommandInfo {
         switch command.keys {
         case .none: break
         case .streams: flags.append("movablekeys")
-        case .sort: (flags, positions) = (flags + ["movablekeys"], [1, 1, 1])
-        case .range(let first, let last, let step): positions = [first, last, step]
+        case .sort: (flags, keyPositions) = (flags + ["movablekeys"], [1, 1, 1])
+        case .range(let first, let last, let step): keyPositions = [first, last, step]
         case .counted(_, let hasDestination):
             flags.append("movablekeys")
-            if hasDestination { positions = [1, 1, 1] }
+            if hasDestination { keyPositions = [1, 1, 1] }
         }
         // ACL categories, tips, key specifications and subcommands are empty.
         return .array(
-            [.text(command.name), .count(command.arity), .set(flags.map(Reply.simple))] + positions.map(Reply.count)
+            [.text(command.name), .count(command.arity), .set(flags.map(Reply.simple))] + keyPositions.map(Reply.count)
                 + [.set([]), .set([]), .set([]), .set([])])
     }
 }

@@ -20,13 +20,13 @@ enum ConfigCommand {
                 if forwardsToLeader { return forwardedStep(SettingCommands.get, namesAndValues) }
                 namesAndValues += [Array(EventClasses.settingName.utf8), []]
             }
-            return .responded(Reply.map(namesAndValues.map(Reply.bulk)).encoded(as: session.version))
+            return .responded(Reply.map(namesAndValues.map(Reply.bulk)).encoded(as: session.protocolVersion))
         case ("set", 4...):
-            guard session.readOnlyToken == nil else { throw CommandError.noPermission("config|set") }
-            if let classes = try applySettings(arguments[2...], listener), forwardsToLeader {
-                return forwardedStep(SettingCommands.set, [classes])
+            guard session.readOnlyTokenName == nil else { throw CommandError.noPermission("config|set") }
+            if let eventClasses = try applySettings(arguments[2...], listener), forwardsToLeader {
+                return forwardedStep(SettingCommands.set, [eventClasses])
             }
-            return .responded(Reply.ok.encoded(as: session.version))
+            return .responded(Reply.ok.encoded(as: session.protocolVersion))
         default: throw CommandError.unknownSubcommand(arguments)
         }
     }
@@ -51,7 +51,7 @@ enum ConfigCommand {
         var (rest, threshold, length) = (
             settings, listener.slowLog.thresholdMicroseconds, listener.slowLog.maximumLength
         )
-        var classes: Bytes?
+        var eventClasses: Bytes?
         while let name = rest.popFirst()?.keyword {
             guard let value = rest.popFirst() else { throw CommandError.syntax }
             func number(in range: ClosedRange<Int64>) throws -> Int64 {
@@ -63,13 +63,13 @@ enum ConfigCommand {
             case "slowlog-max-len": length = Int(try number(in: SlowLog.maximumLengthRange))
             case EventClasses.settingName:
                 _ = try EventClasses(parsing: value, level: listener.clusterLevel)
-                classes = value
+                eventClasses = value
             default:
                 throw CommandError(
                     "CONFIG SET is not supported for '\(name)'; settings are in the node's configuration file")
             }
         }
         (listener.slowLog.thresholdMicroseconds, listener.slowLog.maximumLength) = (threshold, length)
-        return classes
+        return eventClasses
     }
 }

@@ -83,7 +83,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         guard session != nil, !isClosing else { return }
         let input = unwrapInboundIn(data)
         input.withUnsafeReadableBytes { parser.append($0) }
-        pipelineEndDetector?.noteInput(bytes: input.readableBytes)
+        pipelineEndDetector?.recordInput(bytes: input.readableBytes)
         listener.statistics.inputBytes += input.readableBytes
         (needsInput, lastInputAt) = (false, listener.now)
     }
@@ -110,7 +110,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     func receive(_ message: Bytes, channel: Bytes, pattern: Bytes?) {
         guard let session, let pipeline else { return }
         let head: [Reply] = pattern.map { [.text("pmessage"), .bulk($0)] } ?? [.text("message")]
-        pipeline.push(Reply.push(head + [.bulk(channel), .bulk(message)]).encoded(as: session.version))
+        pipeline.push(Reply.push(head + [.bulk(channel), .bulk(message)]).encoded(as: session.protocolVersion))
         guard unsentBytes + pipeline.bufferBytes <= ListenerLimits.maximumOutputBytes + message.count else {
             return listener.drop(self, "the subscriber reads too slowly")
         }
@@ -151,7 +151,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
             listener.remove(session.id)
         }
         (context, parser, outputBacklog, heldCommand) = (nil, RequestParser(), OutputQueue(), nil)
-        listener.noteBuffers(grewBy: -exchange(&bufferBytes, with: 0))
+        listener.recordBuffers(grewBy: -exchange(&bufferBytes, with: 0))
     }
 
     // MARK: Progress
@@ -182,7 +182,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         let input: Int = parser.bufferedBytes + (heldCommand?.bytes ?? 0)
         let total = input + session.bufferBytes + pipeline.bufferBytes + unsentBytes
         let growth = total - exchange(&bufferBytes, with: total)
-        if growth != 0 { listener.noteBuffers(grewBy: growth) }
+        if growth != 0 { listener.recordBuffers(grewBy: growth) }
     }
 
     private func awaitPipelineEnd() {
@@ -233,7 +233,8 @@ final class Connection: ChannelDuplexHandler, Subscriber {
                 isClosing = session.hasQuit
             } catch {
                 listener.metrics.protocolErrors.increment()
-                pipeline.add(.reply(Reply.failure("ERR Protocol error: \(error.reason)").encoded(as: session.version)))
+                pipeline.add(
+                    .reply(Reply.failure("ERR Protocol error: \(error.reason)").encoded(as: session.protocolVersion)))
                 isClosing = true
             }
         }

@@ -25,7 +25,7 @@ struct Credentials {
         (grant, hasAuthenticated) = access == nil ? (.everything, true) : (nil, false)
     }
 
-    var readOnlyToken: String? { permit?.tokenName }
+    var readOnlyTokenName: String? { permit?.tokenName }
     var user: String { authorization == nil ? "default" : grant?.name ?? "default" }
 
     var isRevoked: Bool {
@@ -59,12 +59,14 @@ struct Credentials {
         guard newGrant.covers(databasePrefix) else {
             throw CommandError(code: "NOPERM", "this token does not cover the prefix \(databasePrefix.text)")
         }
-        if newGrant.readOnlyTokenName != readOnlyToken { permit = try newGrant.readOnlyTokenName.map(acquirePermit) }
+        if newGrant.readOnlyTokenName != readOnlyTokenName {
+            permit = try newGrant.readOnlyTokenName.map(acquirePermit)
+        }
         (authorization, grant, hasAuthenticated) = (headerValue, newGrant, true)
     }
 
-    private func acquirePermit(for reader: String) throws -> ConnectionLimit.Permit {
-        if let permit = readOnlyConnectionLimit.acquirePermit(for: reader) { return permit }
+    private func acquirePermit(for tokenName: String) throws -> ConnectionLimit.Permit {
+        if let permit = readOnlyConnectionLimit.acquirePermit(for: tokenName) { return permit }
         throw CommandError("max number of clients reached for read-only tokens; close some or use another node")
     }
 

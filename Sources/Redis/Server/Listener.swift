@@ -29,8 +29,9 @@ final class Listener: ClientHost {
     let metrics: ListenerMetrics
     let startedAt: UInt64
     /// The random ID that identifies this listener in its messages to the executor.
-    let sender = UInt64.random(in: .min ... .max)
-    private(set) lazy var client = DatabaseClient(host: self, settings: settings.databaseClientSettings(sender: sender))
+    let senderID = UInt64.random(in: .min ... .max)
+    private(set) lazy var client = DatabaseClient(
+        host: self, settings: settings.databaseClientSettings(sender: senderID))
     private(set) var connections: [Int: Connection] = [:]
     private(set) var isStopping = false
     /// Whether this node cannot reach a quorum of the database's replicas because links to its peers are down. Clients
@@ -148,14 +149,14 @@ final class Listener: ClientHost {
 
     /// Accounts for a change in a connection's buffer size. If growth takes the total above the limit, closes the
     /// connection with the largest buffers.
-    func noteBuffers(grewBy bytes: Int) {
+    func recordBuffers(grewBy bytes: Int) {
         bufferBytes += bytes
         metrics.bufferBytes.increment(bytes)
         guard bytes > 0, bufferBytes > settings.maximumBufferBytes else { return }
         // If read-only and unauthenticated clients use more than a quarter of the limit, close one of their
         // connections. Otherwise, their many small buffers could cause a writer's connection to be closed.
         let nonWriters = connections.values.filter {
-            $0.session?.readOnlyToken != nil || $0.session?.hasAuthenticated == false
+            $0.session?.readOnlyTokenName != nil || $0.session?.hasAuthenticated == false
         }
         let closesNonWriter = nonWriters.reduce(0) { $0 + $1.bufferBytes } > settings.maximumBufferBytes / 4
         let largest = (closesNonWriter ? nonWriters : Array(connections.values)).max { $0.bufferBytes < $1.bufferBytes }
@@ -176,13 +177,13 @@ final class Listener: ClientHost {
         var responded: ArraySlice<Request> = requests[...]
         defer {
             if slowLog.isSlow(microseconds: duration) {
-                slowLog.add(responded, microseconds: duration, wall: wallMilliseconds, from: session)
+                slowLog.add(responded, microseconds: duration, wallMilliseconds: wallMilliseconds, from: session)
             }
         }
         switch completion {
         case .responses(let responses):
             responded = requests.prefix(responses.count)
-            statistics.note(responded, microseconds: duration)
+            statistics.recordCalls(responded, microseconds: duration)
             let latencyBucket = Traffic.step(of: duration / 1_000)
             let writes = responded.count(where: \.mayWrite)
             unreportedTraffic.writes[latencyBucket] += UInt64(writes)
@@ -225,7 +226,7 @@ final class Listener: ClientHost {
         guard client.listeners.isEmpty else { return updateCutOffState(isCutOff: false) }
         guard !exchange(&isCheckingLinks, with: true) else { return }
         let bound = NIOLoopBound(self, eventLoop: loop)
-        node.checkIfCutOff(to: layout.rootKey) { [loop] isCutOff in
+        node.checkIfCutOff(fromReplicasOf: layout.rootKey) { [loop] isCutOff in
             loop.execute {
                 bound.value.isCheckingLinks = false
                 bound.value.updateCutOffState(isCutOff: isCutOff && bound.value.client.listeners.isEmpty)
@@ -268,7 +269,7 @@ final class Listener: ClientHost {
         // Retain `self`, because `DatabaseClient` does not keep its host alive.
         let bound = NIOLoopBound((self, completion), eventLoop: loop)
         node.call(at: layout.rootKey, message, timeoutMilliseconds: timeout) { [loop] in
-            loop.execute { bound.value.0.client.noteLostLeader() }
+            loop.execute { bound.value.0.client.recordLostLeader() }
         } completion: { [loop] reply in
             loop.execute { bound.value.1(reply) }
         }

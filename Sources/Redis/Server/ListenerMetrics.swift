@@ -5,7 +5,7 @@ import Synchronization
 /// The totals of a node's listeners, for `/metrics`.
 package final class ListenerMetrics: Sendable {
     let connections = Atomic(0)
-    let readOnlyConnections: ConnectionLimit
+    let readOnlyConnectionLimit: ConnectionLimit
     let blockedClients = Atomic(0)
     let bufferBytes = Atomic(0)
     let commands = Atomic(0)
@@ -16,7 +16,7 @@ package final class ListenerMetrics: Sendable {
     let protocolErrors = Atomic(0)
     let droppedConnections = Atomic(0)
 
-    package init(maximumConnections: Int) { readOnlyConnections = ConnectionLimit(maximumConnections) }
+    package init(maximumConnections: Int) { readOnlyConnectionLimit = ConnectionLimit(maximumConnections) }
 
     package var counters: [NodeStatus.Counter] {
         [

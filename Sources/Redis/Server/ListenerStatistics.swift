@@ -28,7 +28,7 @@ struct ListenerStatistics {
 
     /// Adds the requests to the totals in `calls`. The duration is divided equally among the requests, because they ran
     /// together.
-    mutating func note(_ requests: ArraySlice<Request>, microseconds: UInt64) {
+    mutating func recordCalls(_ requests: ArraySlice<Request>, microseconds: UInt64) {
         let share: UInt64 = microseconds / UInt64(max(requests.count, 1))
         for request in requests {
             guard let name = request.commandName else { continue }

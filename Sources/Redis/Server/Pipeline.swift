@@ -194,7 +194,7 @@ final class Pipeline {
 
     private func complete(_ requests: [Request], _ completion: Completion) {
         if let error = unblockError.take(),
-            completion == .responses([.reply(Reply.nullArray.encoded(as: requests[0].version))])
+            completion == .responses([.reply(Reply.nullArray.encoded(as: requests[0].protocolVersion))])
         {
             return fail(requests[0], with: error.reply.encoded(as: .resp2))
         }
@@ -212,7 +212,8 @@ final class Pipeline {
                 fail(request, with: error)
             }
             rejection =
-                failure == .uncertain || failure == .suspected ? Self.abortedError.reply.encoded(as: .resp2) : error
+                failure == .uncertain || failure == .suspectedOfLeaderFailure
+                ? Self.abortedError.reply.encoded(as: .resp2) : error
             hasNewRejection = true
         }
     }
@@ -263,7 +264,7 @@ final class Pipeline {
                 code: "LOADING",
                 "the database is unavailable and the command was not applied; retry later, check `kv status` for failed nodes or full disks, or repeat its restore if that was interrupted"
             )
-        case .suspected:
+        case .suspectedOfLeaderFailure:
             CommandError(
                 code: "BUSY",
                 "the command was not applied, because a leader failed while running it or its batch; check the nodes' logs before repeating it"

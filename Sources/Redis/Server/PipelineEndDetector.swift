@@ -33,7 +33,7 @@ struct PipelineEndDetector {
         ticks < Self.maximumHoldTicks && replyBytes < Self.maximumHeldBytes
     }
 
-    mutating func noteInput(bytes: Int) { bytesSinceLastTick += bytes }
+    mutating func recordInput(bytes: Int) { bytesSinceLastTick += bytes }
 
     /// Processes one timer tick, and returns whether the pipeline has ended.
     /// - Parameter isBetweenCommands: whether all input has been parsed, and ends with a complete command.

@@ -8,6 +8,7 @@ package struct RequestParser {
         package let reason: String
     }
 
+    /// Whether the client has authenticated. Until then, lower limits apply to the number and size of arguments.
     package var isAuthenticated = true
     private var buffer = Bytes()
     private var offset = 0
@@ -16,6 +17,7 @@ package struct RequestParser {
     private var arguments: [Bytes] = []
     private var remainingArgumentCount = 0
     private var nextArgumentLength: Int?
+    /// The total size of the arguments that have been parsed for the current command.
     private var requestBytes = 0
 
     package init() {}

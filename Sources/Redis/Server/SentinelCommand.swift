@@ -8,7 +8,7 @@ enum SentinelCommand {
         let otherListeners = listener.client.listeners.map(\.address).filter { $0 != ownAddress }
         var description: Reply {
             describe(
-                listener.master.advertise(), name: name,
+                listener.master.addressToAdvertise(), name: name,
                 flags: listener.isCutOffFromQuorum ? "master,s_down,disconnected" : "master",
                 ["num-other-sentinels": "\(otherListeners.count)", "quorum": "1", "num-slaves": "0"])
         }
@@ -18,7 +18,7 @@ enum SentinelCommand {
         case ("myid", 2): return .text(ServerCommands.runID(listener))
         case ("get-master-addr-by-name", 3):
             guard namesThisDatabase, !listener.isCutOffFromQuorum else { return .nullArray }
-            let (host, port) = split(listener.master.advertise())
+            let (host, port) = split(listener.master.addressToAdvertise())
             return .array([.text(host), .text(port)])
         case ("master", 3) where namesThisDatabase: return description
         case ("replicas", 3) where namesThisDatabase, ("slaves", 3) where namesThisDatabase: return .array([])

@@ -11,7 +11,7 @@ enum ServerCommands {
 
     /// The `run_id`: 40 hexadecimal digits, different for each listener and start.
     static func runID(_ listener: Listener) -> String {
-        String(SHA256.hexDigest(Array(String(listener.sender).utf8)).prefix(40))
+        String(SHA256.hexDigest(Array(String(listener.senderID).utf8)).prefix(40))
     }
 
     /// The reply to ROLE. A listener that cannot reach a quorum presents itself as a replica without a master, which no

@@ -16,7 +16,7 @@ final class Session {
     let createdAt: UInt64
     let address: String
     private(set) var database = 0
-    private(set) var version = ProtocolVersion.resp2
+    private(set) var protocolVersion = ProtocolVersion.resp2
     /// Whether the connection closes after the replies to the commands so far.
     var hasQuit = false
     private(set) var transaction = TransactionState()
@@ -35,15 +35,17 @@ final class Session {
         address = connection.address
         credentials = Credentials(
             access: listener.access, databasePrefix: listener.layout.prefix,
-            readOnlyConnectionLimit: listener.metrics.readOnlyConnections)
+            readOnlyConnectionLimit: listener.metrics.readOnlyConnectionLimit)
         subscriptions = SubscriptionState(client: listener.client, subscriber: connection)
     }
 
     var isAuthenticated: Bool { credentials.grant != nil }
+    /// Whether the connection has ever authenticated, or does not need to. Unlike `isAuthenticated`, it stays `true`
+    /// after RESET.
     var hasAuthenticated: Bool { credentials.hasAuthenticated }
     var isRevoked: Bool { credentials.isRevoked }
     var user: String { credentials.user }
-    var readOnlyToken: String? { credentials.readOnlyToken }
+    var readOnlyTokenName: String? { credentials.readOnlyTokenName }
     var identity: ClientIdentity { ClientIdentity(token: user, connection: id) }
     var bufferBytes: Int { transaction.bytes + subscriptions.bytes }
 
@@ -61,7 +63,7 @@ final class Session {
         guard 9...10 ~= arguments[0].count, ["subscribe", "psubscribe"].contains(arguments[0].keyword) else {
             return false
         }
-        return isAuthenticated && subscriptions.isBacklogged(readOnlyToken: readOnlyToken)
+        return isAuthenticated && subscriptions.isBacklogged(readOnlyTokenName: readOnlyTokenName)
     }
 
     func handle(_ arguments: [Bytes]) -> Action {
@@ -100,7 +102,7 @@ final class Session {
         if case .watch(let keys) = request.body {
             if case .versions(let versions) = response {
                 transaction.watch(keys, versions, in: request.database)
-                return Reply.ok.encoded(as: request.version)
+                return Reply.ok.encoded(as: request.protocolVersion)
             }
             transaction.failWatch()
         }
@@ -113,7 +115,7 @@ final class Session {
         case .flushed(_, let response):
             return complete(request, with: response)
         case .versions, .partial, .blocked:
-            return Reply.failure("ERR the leader sent an unexpected response").encoded(as: request.version)
+            return Reply.failure("ERR the leader sent an unexpected response").encoded(as: request.protocolVersion)
         }
     }
 
@@ -130,7 +132,7 @@ final class Session {
         }
         guard grant.rights >= .write || !call.command.flags.contains(.write) else { throw .noPermission(name) }
         guard
-            version == .resp3 || subscriptions.count == 0 || name.hasSuffix("subscribe")
+            protocolVersion == .resp3 || subscriptions.count == 0 || name.hasSuffix("subscribe")
                 || ["ping", "quit", "reset"].contains(name)
         else {
             throw CommandError(
@@ -163,13 +165,13 @@ final class Session {
                 do {
                     if call.command.name == "config" { return try ConfigCommand.step(call.arguments, self, listener) }
                     guard call.command.name.hasSuffix("unsubscribe") else {
-                        return .responded(try runLocally(call).encoded(as: version))
+                        return .responded(try runLocally(call).encoded(as: protocolVersion))
                     }
                     let removal: SubscriptionReport = try subscriptions.applyCommand(
-                        call.arguments, version: version, readOnlyToken: readOnlyToken)
+                        call.arguments, version: protocolVersion, readOnlyTokenName: readOnlyTokenName)
                     defer { removal.detach(with: listener.client) }
                     return .responded(removal.confirmations)
-                } catch { return .responded(Self.reply(for: error).encoded(as: version)) }
+                } catch { return .responded(Self.reply(for: error).encoded(as: protocolVersion)) }
             }
             return body.map(request) ?? reply(.nullArray)
         case "discard":
@@ -201,7 +203,7 @@ final class Session {
         case "hello": return reply(try hello(arguments))
         case "quit": hasQuit = true
         case "reset": return reset()
-        case "info": return InfoCommand(arguments, self, listener).action(version: version)
+        case "info": return InfoCommand(arguments, self, listener).action(version: protocolVersion)
         case "config":
             switch try ConfigCommand.step(arguments, self, listener) {
             case .responded(let reply): return .reply(reply)
@@ -211,8 +213,9 @@ final class Session {
         case "ping": return reply(try ping(arguments))
         case "subscribe", "psubscribe", "unsubscribe", "punsubscribe":
             return .subscriptionReport(
-                try subscriptions.applyCommand(arguments, version: version, readOnlyToken: readOnlyToken))
-        case "wait", "waitaof": return try ServerCommands.wait(arguments, listener, version: version)
+                try subscriptions.applyCommand(
+                    arguments, version: protocolVersion, readOnlyTokenName: readOnlyTokenName))
+        case "wait", "waitaof": return try ServerCommands.wait(arguments, listener, version: protocolVersion)
         default: return call.command.handler == nil ? reply(try runLocally(call)) : request(.call(call))
         }
         return reply(.ok)
@@ -226,17 +229,18 @@ final class Session {
         case "info": InfoCommand(call.arguments, self, listener).replyWithCachedCounts()
         case "role": ServerCommands.role(listener)
         case "sentinel": try SentinelCommand.run(call.arguments, listener)
-        case "slowlog": try listener.slowLog.run(call.arguments, readOnlyToken: readOnlyToken)
+        case "slowlog": try listener.slowLog.run(call.arguments, readOnlyTokenName: readOnlyTokenName)
         case "unwatch": .ok
         default: throw CommandError("Command not allowed inside a transaction")
         }
     }
 
-    private func reply(_ reply: Reply) -> Action { .reply(reply.encoded(as: version)) }
+    private func reply(_ reply: Reply) -> Action { .reply(reply.encoded(as: protocolVersion)) }
 
     private func request(_ body: Request.Body) -> Action {
         let isPermitted = credentials.grant.map { $0.rights >= .write } ?? false
-        return .request(Request(body, database: database, version: version, isWritePermitted: isPermitted))
+        return .request(
+            Request(body, database: database, protocolVersion: protocolVersion, isWritePermitted: isPermitted))
     }
 
     static func reply(for error: any Error) -> Reply { (error as? CommandError ?? CommandError("\(error)")).reply }
@@ -247,19 +251,19 @@ final class Session {
         guard arguments.count <= 2 else { throw CommandError.arity("ping") }
         try ServerCommands.requireQuorum(listener)
         let text = arguments.count == 2 ? arguments[1] : nil
-        if version == .resp2, subscriptions.count > 0 { return .array([.text("pong"), .bulk(text ?? [])]) }
+        if protocolVersion == .resp2, subscriptions.count > 0 { return .array([.text("pong"), .bulk(text ?? [])]) }
         return text.map(Reply.bulk) ?? .simple("PONG")
     }
 
     private func reset() -> Action {
         subscriptions.removeAll()
-        (database, version, transaction, labels.name, replyMode) = (0, .resp2, TransactionState(), nil, .on)
+        (database, protocolVersion, transaction, labels.name, replyMode) = (0, .resp2, TransactionState(), nil, .on)
         credentials.logOut()
         return reply(.simple("RESET"))
     }
 
     private func hello(_ arguments: [Bytes]) throws -> Reply {
-        var (rest, requestedVersion, name) = (arguments.dropFirst(), version, labels.name)
+        var (rest, requestedVersion, name) = (arguments.dropFirst(), protocolVersion, labels.name)
         if let first = rest.popFirst() {
             let number = try first.integer(or: CommandError("Protocol version is not an integer or out of range"))
             guard let supportedVersion = UInt8(exactly: number).flatMap(ProtocolVersion.init) else {
@@ -280,10 +284,11 @@ final class Session {
             throw CommandError(
                 code: "NOAUTH", "HELLO needs a token here; send HELLO 3 AUTH default TOKEN, or AUTH first")
         }
-        (version, labels.name) = (requestedVersion, name)
+        (protocolVersion, labels.name) = (requestedVersion, name)
         return .map([
             .text("server"), .text("redis"), .text("version"), .text(ServerCommands.redisVersion),
-            .text("proto"), .count(Int(version.rawValue)), .text("id"), .count(id), .text("mode"), .text("standalone"),
+            .text("proto"), .count(Int(protocolVersion.rawValue)), .text("id"), .count(id), .text("mode"),
+            .text("standalone"),
             .text("role"), .text(listener.isCutOffFromQuorum ? "replica" : "master"), .text("modules"), .array([]),
         ])
     }

@@ -12,7 +12,7 @@ struct SlowLog {
         let arguments: [Bytes]
         let address: String
         let clientName: Bytes?
-        let readOnlyToken: String?
+        let readOnlyTokenName: String?
     }
 
     static let maximumLengthRange: ClosedRange<Int64> = 0...1_024
@@ -43,16 +43,19 @@ struct SlowLog {
 
     /// Logs requests that ran together. Pipelined requests get their replies together, so they get one entry, which
     /// shows the request most likely to be slow.
-    mutating func add(_ requests: ArraySlice<Request>, microseconds: UInt64, wall: UInt64, from session: Session) {
+    mutating func add(
+        _ requests: ArraySlice<Request>, microseconds: UInt64, wallMilliseconds: UInt64, from session: Session
+    ) {
         guard let request = requests.first(where: Self.mayBeSlow) ?? requests.first else { return }
         let arguments: [Bytes] =
             if case .call(let call) = request.body { Self.shortened(call.arguments) } else {
                 [Array((request.commandName ?? "").utf8)]
             }
         let entry: Entry = Entry(
-            id: nextID, loggedAt: wall / 1_000, microseconds: microseconds, arguments: arguments,
+            id: nextID, loggedAt: wallMilliseconds / 1_000, microseconds: microseconds, arguments: arguments,
             address: session.address,
-            clientName: session.labels.name, readOnlyToken: request.isWritePermitted ? nil : session.readOnlyToken ?? ""
+            clientName: session.labels.name,
+            readOnlyTokenName: request.isWritePermitted ? nil : session.readOnlyTokenName ?? ""
         )
         nextID += 1
         if request.isWritePermitted {
@@ -64,10 +67,10 @@ struct SlowLog {
 
     /// Runs SLOWLOG. A read-only token sees only its own entries, because other clients' arguments can be messages and
     /// values that the token could not read.
-    mutating func run(_ arguments: [Bytes], readOnlyToken: String?) throws -> Reply {
+    mutating func run(_ arguments: [Bytes], readOnlyTokenName: String?) throws -> Reply {
         let visible: [Entry] =
-            readOnlyToken == nil
-            ? Array(entries) + readOnlyEntries : readOnlyEntries.filter { $0.readOnlyToken == readOnlyToken }
+            readOnlyTokenName == nil
+            ? Array(entries) + readOnlyEntries : readOnlyEntries.filter { $0.readOnlyTokenName == readOnlyTokenName }
         switch (arguments[1].keyword, arguments.count) {
         case ("len", 2): return .count(visible.count)
         case ("help", 2): return .array(Self.help.map(Reply.simple))
@@ -76,7 +79,7 @@ struct SlowLog {
             guard count >= -1 else { throw CommandError("count should be greater than or equal to -1") }
             return .array(visible.sorted { $0.id > $1.id }.prefix(count < 0 ? .max : Int(count)).map(Self.describe))
         case ("reset", 2):
-            guard readOnlyToken == nil else { throw CommandError.noPermission("slowlog|reset") }
+            guard readOnlyTokenName == nil else { throw CommandError.noPermission("slowlog|reset") }
             (entries, readOnlyEntries) = ([], [])
             return .ok
         default: throw CommandError.unknownSubcommand(arguments)

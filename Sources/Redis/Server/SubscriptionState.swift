@@ -24,21 +24,21 @@ struct SubscriptionState {
     var count: Int { topics.count }
 
     /// Whether so many subscription changes have not reached the leader yet that no topics may be added.
-    func isBacklogged(readOnlyToken: String?) -> Bool {
-        let quota: SubscriptionQuota = client.subscriptions.quota(ofReadOnly: readOnlyToken)
+    func isBacklogged(readOnlyTokenName: String?) -> Bool {
+        let quota: SubscriptionQuota = client.subscriptions.quota(forReadOnlyToken: readOnlyTokenName)
         return quota.abandonedBytes + client.backlogBytes > ListenerLimits.maximumAbandonedBytes
     }
 
     /// Handles (P)SUBSCRIBE and (P)UNSUBSCRIBE.
-    mutating func applyCommand(_ arguments: [Bytes], version: ProtocolVersion, readOnlyToken: String?) throws
+    mutating func applyCommand(_ arguments: [Bytes], version: ProtocolVersion, readOnlyTokenName: String?) throws
         -> SubscriptionReport
     {
         let name = arguments[0].keyword
         let (isPattern, isAdding) = (name.hasPrefix("p"), !name.hasSuffix("unsubscribe"))
         var names: ArraySlice<Bytes> = arguments.dropFirst()
-        let quota = client.subscriptions.quota(ofReadOnly: readOnlyToken)
+        let quota = client.subscriptions.quota(forReadOnlyToken: readOnlyTokenName)
         if isAdding {
-            guard !isBacklogged(readOnlyToken: readOnlyToken) else { throw Self.backlogError }
+            guard !isBacklogged(readOnlyTokenName: readOnlyTokenName) else { throw Self.backlogError }
             // Check lazily, so that a command far beyond the quota fails early.
             try quota.check(names.lazy.map { Topic($0, isPattern: isPattern) }.filter { [topics] in topics[$0] == nil })
         }
@@ -67,7 +67,7 @@ struct SubscriptionState {
             confirmations.appendHeader(":", Int64(count))
         }
         // A read-only token must not be able to delay writes.
-        let kind: SubscriptionReport.Kind = isAdding ? .addition(precedesWrites: readOnlyToken == nil) : .removal
+        let kind: SubscriptionReport.Kind = isAdding ? .addition(precedesWrites: readOnlyTokenName == nil) : .removal
         return SubscriptionReport(kind, of: changed, quota: quota, confirmations: confirmations)
     }
 

@@ -44,7 +44,7 @@ struct PartitionDownload {
         var cursor: String?
         var records: UInt64 = 0
         while true {
-            let path = target.query(
+            let path = target.pathWithQuery(
                 "/backup/page", [("partition", String(partition)), ("id", id), ("prefix", prefix), ("cursor", cursor)])
             let body = try await retry.run {
                 "cannot save a complete snapshot: \($0); run `kv status` for details. Without a quorum, `kv snapshot save "

@@ -10,7 +10,7 @@ struct SnapshotReport {
     /// Sends the report. A failure is only a warning, because it does not affect the snapshot or the restored keys.
     /// - Parameter details: the parameters of `POST /backup/report`.
     func send(_ action: String, outcome: AuditRecord.Outcome, _ details: [(String, String?)]) async {
-        let path: String = target.query(
+        let path: String = target.pathWithQuery(
             "/backup/report", [("action", action), ("outcome", outcome.rawValue)] + details)
         do {
             _ = try await client.request(.post, path)

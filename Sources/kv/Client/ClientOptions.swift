@@ -84,13 +84,14 @@ struct TargetOptions: ParsableArguments {
     }
 
     /// The request target (path and query) of an operation on `key`.
-    func target(_ key: String, suffix: String = "", _ parameters: [(String, String?)] = []) throws -> String {
+    func pathForKey(_ key: String, suffix: String = "", _ parameters: [(String, String?)] = []) throws -> String {
         guard !key.isEmpty else { throw ValidationError("the key is empty; keys must be 1 to 480 bytes long") }
-        return query("/kv/\(key.percentEncoded)\(suffix)", [("timeout", String(timeoutMilliseconds))] + parameters)
+        return pathWithQuery(
+            "/kv/\(key.percentEncoded)\(suffix)", [("timeout", String(timeoutMilliseconds))] + parameters)
     }
 
     /// Appends the parameters that have a value to `path`.
-    func query(_ path: String, _ parameters: [(String, String?)]) -> String {
+    func pathWithQuery(_ path: String, _ parameters: [(String, String?)]) -> String {
         let pairs = parameters.compactMap { name, value in value.map { "\(name)=\($0.percentEncoded)" } }
         return pairs.isEmpty ? path : path + "?" + pairs.joined(separator: "&")
     }

@@ -16,7 +16,7 @@ enum ClientSecurity {
             }
         }
         do throws(StoreError) {
-            return Transport(try Access(token: value("KV_TOKEN"), authority: value("KV_CA")), traces: false)
+            return Transport(try Access(token: value("KV_TOKEN"), authority: value("KV_CA")), isTracingEnabled: false)
         } catch {
             throw CommandFailure(.error, error.message)
         }

@@ -6,10 +6,11 @@ import KVSystem
 /// Converts failed requests to error messages and exit codes.
 extension Endpoint {
     /// Returns the error for a request that got no response.
-    /// - Parameter expiry: a message about the expired certificate, if an expired certificate made the handshake fail.
-    func failure(_ transportFailure: TransportFailure, isWrite: Bool, expiry: String? = nil) -> CommandFailure {
+    /// - Parameter expiryMessage: a message about the expired certificate, if an expired certificate made the handshake
+    ///   fail.
+    func failure(_ transportFailure: TransportFailure, isWrite: Bool, expiryMessage: String? = nil) -> CommandFailure {
         var message = "no response from \(url): \(transportFailure.reason)"
-        if transportFailure.isUntrusted { message += "; " + (expiry ?? "set KV_CA to the cluster's ca.crt") }
+        if transportFailure.isUntrusted { message += "; " + (expiryMessage ?? "set KV_CA to the cluster's ca.crt") }
         if transportFailure.isClosedByServer, url.hasPrefix("http://") {
             message += " (if the cluster uses TLS, use an https:// URL)"
         }

@@ -78,7 +78,7 @@ struct Endpoint: Sendable {
                 method, target, to: address, headers: headers + Transport.headers(clusterID: clusterID), body: body,
                 within: timeout)
         } catch {
-            throw failure(error, isWrite: method != .get, expiry: await certificateExpiryMessage(after: error))
+            throw failure(error, isWrite: method != .get, expiryMessage: await certificateExpiryMessage(after: error))
         }
     }
 
@@ -113,7 +113,7 @@ struct Endpoint: Sendable {
                 target, from: address, headers: Transport.headers(clusterID: clusterID), after: id,
                 heartbeatSeconds: heartbeatSeconds, within: timeout)
         } catch {
-            throw failure(error, isWrite: false, expiry: await certificateExpiryMessage(after: error))
+            throw failure(error, isWrite: false, expiryMessage: await certificateExpiryMessage(after: error))
         }
         switch response {
         case .events(let events): return events

@@ -25,7 +25,7 @@ struct KeyReader: Sendable {
     func get(_ key: String) async throws -> EntryDocument? {
         do {
             let response: ServerResponse = try await client.request(
-                .get, try target.target(key, [("node", node)]), headers: [("accept", "application/json")])
+                .get, try target.pathForKey(key, [("node", node)]), headers: [("accept", "application/json")])
             return try client.decode(EntryDocument.self, from: response)
         } catch let failure as CommandFailure where failure.code == .notFound {
             return nil
@@ -38,7 +38,7 @@ struct KeyReader: Sendable {
     ) async throws -> (page: KeysDocument, response: ServerResponse) {
         let parameters: [(String, String?)] = [("prefix", prefix), ("limit", String(limit)), ("cursor", cursor)]
         let response: ServerResponse = try await client.request(
-            .get, target.query("/keys", parameters + options + [("node", node)]))
+            .get, target.pathWithQuery("/keys", parameters + options + [("node", node)]))
         return (try client.decode(KeysDocument.self, from: response), response)
     }
 

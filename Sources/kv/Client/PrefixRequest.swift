@@ -38,7 +38,8 @@ struct PrefixRequest {
         var cursor: String? = start.map(KeyReader.cursor)
         repeat {
             do throws(CommandFailure) {
-                let response = try await client.request(method, target.query(path, parameters + [("cursor", cursor)]))
+                let response = try await client.request(
+                    method, target.pathWithQuery(path, parameters + [("cursor", cursor)]))
                 let page = try client.decode(CountDocument.self, from: response)
                 total += Int(page.count)
                 cursor = page.nextCursor

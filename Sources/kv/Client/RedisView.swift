@@ -11,7 +11,7 @@ enum RedisView {
     private static let maximumAttempts = 3
     /// The number of bytes after which no more pages (the records that hold a collection's elements) are read. A limit
     /// is needed because long elements have their own records.
-    private static let maximumPageBytes = 8 << 20
+    private static let maximumTotalPageBytes = 8 << 20
 
     /// Returns a one-line description: the type, the element count, and the first elements that are stored in the
     /// record itself.
@@ -46,7 +46,7 @@ enum RedisView {
         var (pages, bytes): ([Key: [UInt8]?], Int) = ([:], 0)
         while true {
             let description = RecordDescription(key: Array(key.utf8), value: value, pages: pages)
-            guard let page = description?.nextPageKey, bytes < maximumPageBytes else { return description }
+            guard let page = description?.nextPageKey, bytes < maximumTotalPageBytes else { return description }
             let found = try await read(page.description)
             pages.updateValue(found, forKey: page)
             bytes += found?.count ?? 0

@@ -47,7 +47,7 @@ struct BootstrapCluster: AsyncParsableCommand {
         for client in clients {
             do throws(CommandFailure) {
                 let response: ServerResponse = try await client.request(
-                    .post, target.query("/bootstrap", [("from", from)]))
+                    .post, target.pathWithQuery("/bootstrap", [("from", from)]))
                 return try client.decode(BootstrapDocument.self, from: response)
             } catch {
                 failures.append(error)

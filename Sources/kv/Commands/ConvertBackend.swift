@@ -94,7 +94,7 @@ struct ConvertBackend: AsyncParsableCommand {
         }
         let bar = ProgressBar()
         defer { bar.erase() }
-        return try conversion.run(nodeNames: StoredMetadata.names) { progress in
+        return try conversion.run(nodeMetadataNames: StoredMetadata.names) { progress in
             bar.show(progress.stage.rawValue, progress.records, of: max(progress.total, progress.records))
         }
     }

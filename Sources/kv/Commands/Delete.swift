@@ -66,6 +66,6 @@ struct Delete: AsyncParsableCommand {
             if try await writeGuard.deleteLargeCollection(key, ifVersion: ifVersion) { return }
         }
         let headers = ifVersion.map { [("if-match", "\"\($0)\"")] } ?? []
-        _ = try await reader.client.request(.delete, try target.target(key, [("node", node)]), headers: headers)
+        _ = try await reader.client.request(.delete, try target.pathForKey(key, [("node", node)]), headers: headers)
     }
 }

@@ -41,8 +41,10 @@ struct Drain: AsyncParsableCommand {
             table.add(node.node, String(node.partitions), String(node.bytes), node.free.map { String($0) } ?? "-")
         }
         if !plan.nodes.isEmpty { table.print() }
-        for node in plan.short { Output.note("warning: \(node) does not have enough free space") }
-        if let waiting = plan.waitingForSpace { Output.line(Terminal.printable(waiting.text("would wait"))) }
+        for nodeShortOfSpace in plan.short {
+            Output.note("warning: \(nodeShortOfSpace) does not have enough free space")
+        }
+        if let shortage = plan.waitingForSpace { Output.line(Terminal.printable(shortage.message("would wait"))) }
     }
 }
 

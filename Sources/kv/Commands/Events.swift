@@ -26,7 +26,8 @@ struct Events: AsyncParsableCommand {
         let client = target.controller()
         var lastEventID: UInt64?
         repeat {
-            let path = target.query("/events", [("after", lastEventID.map { String($0) }), ("limit", String(limit))])
+            let path = target.pathWithQuery(
+                "/events", [("after", lastEventID.map { String($0) }), ("limit", String(limit))])
             let response = try await client.request(.get, path)
             let events = try client.decode(EventsDocument.self, from: response).events
             if output.output == .json {

@@ -41,7 +41,7 @@ struct Get: AsyncParsableCommand {
     }
 
     private func path(of key: String) throws -> String {
-        try target.target(key, [("node", node), ("consistency", local ? "local" : nil)])
+        try target.pathForKey(key, [("node", node), ("consistency", local ? "local" : nil)])
     }
 
     private func readValue(_ key: String, _ client: CommandClient) async throws -> [UInt8]? {

@@ -54,7 +54,7 @@ struct Invite: AsyncParsableCommand {
         var target = target
         if target.urls == nil { target.url = cluster?.consoleURLs.joined(separator: ",") }
         let client: CommandClient = target.controller()
-        let joinPath: String = target.query("/join", [("name", name), ("replace", replace ? "true" : nil)])
+        let joinPath: String = target.pathWithQuery("/join", [("name", name), ("replace", replace ? "true" : nil)])
         var invitation = InvitationFile(
             cluster: try await client.fetchDocument(joinPath, as: JoinDocument.self), host: address?.lowercased())
         let template = try NodeJoin.template(invitation.cluster)

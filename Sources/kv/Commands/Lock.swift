@@ -60,7 +60,7 @@ struct Lock: AsyncParsableCommand {
         // If the lock cannot be renewed, the command gets SIGTERM at 75% of the TTL, and SIGKILL after this grace
         // period. That leaves at least 10% of the TTL for clock skew between nodes.
         let child = try GuardedCommand(command, grace: min(ttlDuration * 0.15, .seconds(10)))
-        try await child.exit {
+        try await child.runThenExit {
             try await withTaskExecutorPreference(Self.executor) {
                 try await run(child, under: try await acquire(for: child))
             }

@@ -14,7 +14,7 @@ struct Map: AsyncParsableCommand {
 
     func run() async throws {
         let client = target.controller()
-        let response = try await client.request(.get, target.query("/map", [("key", key)]))
+        let response = try await client.request(.get, target.pathWithQuery("/map", [("key", key)]))
         if output.output == .json { return response.printJSON() }
         if key != nil {
             let map = try client.decode(KeyMapDocument.self, from: response)

@@ -19,8 +19,8 @@ struct Moves: AsyncParsableCommand {
         if output.output == .json { return response.printJSON() }
         let document = try client.decode(PartitionsDocument.self, from: response)
         for work in document.work { Output.line(Moves.progressLine(work)) }
-        if let waiting = try await client.fetchDocument("/health", as: HealthDocument.self).waitingForSpace {
-            Output.line(Terminal.printable(waiting.text("must wait")))
+        if let shortage = try await client.fetchDocument("/health", as: HealthDocument.self).waitingForSpace {
+            Output.line(Terminal.printable(shortage.message("must wait")))
         }
         let moving = document.partitions.filter { $0.previous != nil || $0.progress != nil }
         guard !moving.isEmpty else {

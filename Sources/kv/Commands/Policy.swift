@@ -104,7 +104,7 @@ struct Policy: AsyncParsableCommand {
                 ? "acknowledged writes will survive the loss of \(counted(toleratedDiskLosses, "disk"))"
                 : "the loss of a single disk can lose acknowledged writes",
             "the change affects \(counted(plan.partitions, "partition")), and \(change.isEmpty ? "moves no data" : change)",
-            plan.waitingForSpace.map { Terminal.printable($0.text("would wait")) },
+            plan.waitingForSpace.map { Terminal.printable($0.message("would wait")) },
         ].compactMap { $0 }
     }
 

@@ -54,7 +54,7 @@ struct Put: AsyncParsableCommand {
         var headers = [("content-type", keepTTL ? "application/json" : "application/octet-stream")]
         if ifAbsent { headers.append(("if-none-match", "*")) }
         if let ifVersion { headers.append(("if-match", "\"\(ifVersion)\"")) }
-        let path = try target.target(key, [("ttl", ttl.map { String($0.seconds) }), ("node", node)])
+        let path = try target.pathForKey(key, [("ttl", ttl.map { String($0.seconds) }), ("node", node)])
         var body = try value.map { try ValueSource($0).bytes() } ?? ValueSource.readOmittedValue()
         if !records.isRaw {
             try await RedisWriteGuard(reader: reader).checkWrite(key, value: body, replaces: !ifAbsent)

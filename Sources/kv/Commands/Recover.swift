@@ -61,7 +61,7 @@ struct Recover: AsyncParsableCommand {
             + (nodeLists + [("stopped", stopped)]).map { ($0, $1.isEmpty ? nil : $1.joined(separator: ",")) }
         let response: ServerResponse
         do throws(CommandFailure) {
-            response = try await client.request(yes ? .post : .get, target.query("/recover", parameters))
+            response = try await client.request(yes ? .post : .get, target.pathWithQuery("/recover", parameters))
         } catch {
             throw target.addingURL(error)
         }

@@ -20,6 +20,7 @@ extension Security {
                 certificates, and close the connections that may have used them.
                 """)
 
+        /// The options that locate the directory with the certificates.
         @OptionGroup var place: DirectoryOptions
         @Flag(help: "Remove all CAs but the newest from ca.crt.") var finish = false
 

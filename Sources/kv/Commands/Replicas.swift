@@ -14,7 +14,7 @@ struct Replicas: AsyncParsableCommand {
 
     func run() async throws {
         let client = target.client()
-        let response = try await client.request(.get, target.query("/replicas", [("key", key)]))
+        let response = try await client.request(.get, target.pathWithQuery("/replicas", [("key", key)]))
         if output.output == .json { return response.printJSON() }
         let document = try client.decode(ReplicasDocument.self, from: response)
         var table = Table("node", "role", "state", "agrees", "version", "size", "hash")

@@ -76,7 +76,7 @@ struct RestoreSnapshot: AsyncParsableCommand {
         let temporaryDirectory: String = tempDir ?? TargetOptions.environmentVariable("TMPDIR") ?? "/tmp"
         let cluster = try await RestoreTarget(target, temporaryDirectory: temporaryDirectory)
         let source = try RestoreSource(input, temporaryDirectory: temporaryDirectory)
-        let selection = try partitions.map { try PartitionSelection($0, of: cluster.support?.partitions) }
+        let selection = try partitions.map { try PartitionSelection($0, of: cluster.backupSupport?.partitions) }
         // By default, a restore that is limited to a prefix or to some partitions leaves the tokens unchanged, because
         // restoring some keys should not change who has access.
         let tokenPlan = try await SnapshotTokens(target).plan(

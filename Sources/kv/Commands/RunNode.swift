@@ -134,8 +134,8 @@ struct RunNode: AsyncParsableCommand {
             ("--listen", node.listen, 8001), ("--peer-listen", node.peerListen, 9001),
             ("--control-listen", node.control?.listen, 8000), ("--redis-listen", node.redis.first?.listen, nil),
         ]
-        let options: [String] = candidates.flatMap { option, address, standard -> [String] in
-            guard let address, address.isLoopback || address.host != node.advertise.host || address.port != standard
+        let options: [String] = candidates.flatMap { option, address, defaultPort -> [String] in
+            guard let address, address.isLoopback || address.host != node.advertise.host || address.port != defaultPort
             else { return [] }
             return [option, address.description]
         }

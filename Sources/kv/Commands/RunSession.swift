@@ -51,7 +51,7 @@ struct RunSession: AsyncParsableCommand {
 
     func run() async throws {
         let child = try GuardedCommand(command, grace: .seconds(10))
-        try await child.exit {
+        try await child.runThenExit {
             let opening = Task { try await openSession() }
             child.onInterruption { opening.cancel() }
             let session = try await opening.value

@@ -161,7 +161,7 @@ struct SaveSnapshot: AsyncParsableCommand {
     }
 
     private func fetchPage(after cursor: String?, from client: CommandClient) async throws -> KeysDocument {
-        let path = target.query(
+        let path = target.pathWithQuery(
             "/keys",
             [
                 ("prefix", prefix), ("limit", String(List.keysPerPage)), ("cursor", cursor), ("values", "true"),

@@ -45,7 +45,7 @@ struct TimeToLive: AsyncParsableCommand {
         if !records.isRaw, duration != nil || remove {
             try await RedisWriteGuard(reader: reader).checkWrite(key, replaces: !remove)
         }
-        let path = target.query(
+        let path = target.pathWithQuery(
             "/ttl/\(key.percentEncoded)", [("timeout", String(target.timeoutMilliseconds)), ("node", node)])
         var headers = ifVersion.map { [("if-match", "\"\($0)\"")] } ?? []
         if duration != nil { headers.append(("content-type", "application/json")) }

@@ -85,7 +85,7 @@ struct Transact: AsyncParsableCommand {
             }
         if !records.isRaw { try await checkWrites(in: body, RedisWriteGuard(reader: reader)) }
         let response = try await client.request(
-            .post, target.query("/txn", [("timeout", String(target.timeoutMilliseconds))]),
+            .post, target.pathWithQuery("/txn", [("timeout", String(target.timeoutMilliseconds))]),
             headers: [("content-type", "application/json")], body: body)
         let outcome = try client.decode(TransactionResultDocument.self, from: response)
         show(outcome, response)

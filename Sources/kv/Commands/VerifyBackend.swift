@@ -65,10 +65,10 @@ struct VerifyBackend: AsyncParsableCommand {
         if Terminal.Stream.error.isTerminal {
             suite.progress = { Output.note("         … \($0)") }
         }
-        try suite.locateEmptyStore()
+        try suite.requireEmptyStore()
         if let script { return try replayScript(script, suite) }
         let verification = ConformanceVerification(suite, only: only)
-        let runsNodeCase = ConformanceVerification.caseName(RealNodeTestCase.name, matches: only)
+        let runsNodeCase = ConformanceVerification.caseName(RealNodeTestCase.name, matchesFilter: only)
         guard runsNodeCase || !verification.cases.isEmpty else {
             throw CommandFailure(.error, "no case name contains \"\(only)\"; omit --only to run all cases")
         }

@@ -67,7 +67,7 @@ struct Watch: AsyncParsableCommand {
 
     func run() async throws {
         let seconds = try heartbeat?.wholeSeconds(for: "--heartbeat")
-        let path = target.query(
+        let path = target.pathWithQuery(
             "/watch", [("prefix", prefix), ("key", key), ("node", node), ("heartbeat", seconds.map { String($0) })])
         var state = WatchState(
             remainingChangeCount: count ?? .max, format: output.output ?? .raw,

@@ -117,8 +117,8 @@ struct CompareRunner: Sendable {
                     let index = (round + turn) % backends.count
                     guard rows[index].failure == nil else { continue }
                     let completedSteps = Double(round * backends.count + turn)
-                    let outcome = try await runChild(.measure(step), index, in: workspace) { share in
-                        progress.show(backends[index].name, share: (completedSteps + share) / total)
+                    let outcome = try await runChild(.measure(step), index, in: workspace) { fraction in
+                        progress.show(backends[index].name, fraction: (completedSteps + fraction) / total)
                     }
                     if let metrics = outcome.metrics {
                         rows[index].add(metrics)
@@ -154,7 +154,7 @@ struct CompareRunner: Sendable {
         let child = try ChildProcess(executable: "/proc/self/exe", arguments: CompareWorker.arguments(for: job)) {
             line in
             switch CompareWorker.message(in: line) {
-            case .progress(let share): onProgress(share)
+            case .progress(let fraction): onProgress(fraction)
             case .some(let message): childOutput.state.locked { $0.result = message }
             case nil: if !line.isEmpty { childOutput.state.locked { $0.lastLine = String(line.prefix(500)) } }
             }
@@ -201,7 +201,7 @@ struct CompareRunner: Sendable {
 private final class CompareProgress: Sendable {
     private let bar = Mutex(ProgressBar())
 
-    func show(_ name: String, share: Double) { bar.locked { $0.show(name, fraction: share) } }
+    func show(_ name: String, fraction: Double) { bar.locked { $0.show(name, fraction: fraction) } }
 
     func note(_ text: String) {
         bar.locked { bar in

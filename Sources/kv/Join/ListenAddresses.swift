@@ -33,10 +33,10 @@ struct ListenAddresses {
         var problem = "it is not a valid host"
         for port in (isLoopback ? [] : [preferredPort]) + (fallback..<fallback + Self.fallbackPortCount).shuffled() {
             guard let address = Self.address(host: host, port: port) else { break }
-            guard let found = await self.unavailabilityReason(listen: address, advertise: address) else {
+            guard let reason = await self.unavailabilityReason(listen: address, advertise: address) else {
                 return address
             }
-            problem = found
+            problem = reason
         }
         throw CommandFailure(.error, "cannot find a free port on \(host): \(problem); set --listen")
     }

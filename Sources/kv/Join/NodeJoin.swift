@@ -25,7 +25,9 @@ struct NodeJoin {
 
     func run() async throws -> ClusterConfiguration {
         if let enrollment = try Enrollment.read(in: directory.path) {
-            if let file = try newerInvitation(replacing: enrollment.ticket) { return try await rejoinAsNewMember(file) }
+            if let file = try differentInvitation(replacing: enrollment.ticket) {
+                return try await rejoinAsNewMember(file)
+            }
             return try await configurationForRestart(enrollment.ticket)
         }
         try directory.requireEmpty()
@@ -54,7 +56,7 @@ struct NodeJoin {
 
     /// Returns the invitation file that `source` names if it invites the same node into the same cluster again, with a
     /// ticket other than the saved `ticket`. Returns `nil` otherwise.
-    private func newerInvitation(replacing ticket: JoinTicket) throws -> InvitationFile? {
+    private func differentInvitation(replacing ticket: JoinTicket) throws -> InvitationFile? {
         guard urls == nil, FileManager.default.fileExists(atPath: source) else { return nil }
         let file: InvitationFile = try InvitationFile.read(source)
         let offered: JoinTicket = try file.cluster.ticket()
@@ -130,9 +132,11 @@ struct NodeJoin {
     private func applyFlags(to configuration: inout JoinConfiguration) throws -> ClusterConfiguration {
         configuration.set(node: "weight", to: weight)
         // Keep the saved backend options if the command line only repeats the saved plugin library or backend type.
-        let saved: [String: OptionValue] =
+        let savedLibraryOption: [String: OptionValue] =
             configuration.backendLibrary.map { [BackendFactory.libraryOption: .string($0)] } ?? [:]
-        if !backendOptions.isEmpty, backendOptions != saved { configuration.set(backendOptions: backendOptions) }
+        if !backendOptions.isEmpty, backendOptions != savedLibraryOption {
+            configuration.set(backendOptions: backendOptions)
+        }
         return try configuration.apply(overrides, knownBackends: BackendRegistry.standard)
     }
 
@@ -183,7 +187,8 @@ struct NodeJoin {
         {
             configuration.set(redisAdvertise: advertised)
         }
-        let backend = Self.defaultBackend(cluster: configuration.backendType, options: Array(backendOptions.keys))
+        let backend = Self.defaultBackend(
+            clusterBackend: configuration.backendType, options: Array(backendOptions.keys))
         configuration.set(node: "backend", "type", to: backend)
         configuration = directory.relocated(configuration)
         let cluster = try applyFlags(to: &configuration)
@@ -195,10 +200,10 @@ struct NodeJoin {
     /// Returns the backend type to use without `--backend`. Prefers the cluster's type, if that is not a plugin, is
     /// installed on this machine and accepts the given options.
     static func defaultBackend(
-        cluster: String?, options: [String], in list: [BackendFactory] = BackendRegistry.standard
+        clusterBackend: String?, options: [String], in list: [BackendFactory] = BackendRegistry.standard
     ) -> String {
         // Earlier releases defaulted to sqlite, so existing commands can pass its options without naming it.
-        let candidates = [cluster, BackendRegistry.defaultType, "sqlite"]
+        let candidates = [clusterBackend, BackendRegistry.defaultType, "sqlite"]
             .compactMap { type in list.first { $0.type == type } }
             .filter { !$0.loadsLibrary && BackendRegistry.isInstalled(type: $0.type, in: list) }
         let chosen = candidates.first { options.allSatisfy($0.options.contains) } ?? candidates.first

@@ -71,7 +71,7 @@ struct ClusterTokens: TokenStore {
         async throws
     {
         try await waitUntilTokensAreCollected()
-        let response = try await client.request(method, target.query("/tokens", [("name", name)] + parameters))
+        let response = try await client.request(method, target.pathWithQuery("/tokens", [("name", name)] + parameters))
         let document = try client.decode(TokensDocument.self, from: response)
         if let token = document.token { Output.line(token) }
         try await waitUntilApplied(document)

@@ -84,7 +84,7 @@ final class GuardedCommand: Sendable {
 
     /// Calls `body`, which runs the command, and then exits the process with the command's status. Throws the exit code
     /// for a lost lease instead if the lease was lost.
-    func exit(after body: () async throws -> kv_watchdog_result) async throws {
+    func runThenExit(body: () async throws -> kv_watchdog_result) async throws {
         let result: kv_watchdog_result
         do {
             defer { reapWatchdog() }

@@ -34,11 +34,17 @@ struct ExportReader: ImportSource {
                 }
                 try enterContainer(first, first == "[" ? .array : .etcdResponse)
             case .array:
-                if try advanceToElement(before: "]", in: .topLevel) { return try readEntry(assuming: nil) }
+                if try advanceToElement(closingBracket: "]", outerState: .topLevel) {
+                    return try readEntry(assuming: nil)
+                }
             case .etcdEntries:
-                if try advanceToElement(before: "]", in: .etcdResponse) { return try readEntry(assuming: .etcd) }
+                if try advanceToElement(closingBracket: "]", outerState: .etcdResponse) {
+                    return try readEntry(assuming: .etcd)
+                }
             case .etcdResponse:
-                if try advanceToElement(before: "}", in: .topLevel), let item = try readEtcdField() { return item }
+                if try advanceToElement(closingBracket: "}", outerState: .topLevel), let item = try readEtcdField() {
+                    return item
+                }
             }
         }
     }
@@ -58,7 +64,9 @@ struct ExportReader: ImportSource {
 
     /// Consumes the comma before the next element and returns `true`. At the closing `bracket`, consumes that instead,
     /// switches to the state `outer` and returns `false`.
-    private mutating func advanceToElement(before bracket: Unicode.Scalar, in outer: ParserState) throws -> Bool {
+    private mutating func advanceToElement(closingBracket bracket: Unicode.Scalar, outerState outer: ParserState) throws
+        -> Bool
+    {
         defer { needsComma = true }
         if try json.accept(bracket) {
             parserState = outer

@@ -11,6 +11,7 @@ struct SlotBuffer {
         var entryCount = 0
     }
 
+    /// Precedes each entry. `key` and `value` are lengths in bytes.
     private typealias Header = (expiresAt: UInt64, key: UInt16, value: UInt16)
 
     static let maximumEntrySize = 32 << 10

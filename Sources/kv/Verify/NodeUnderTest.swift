@@ -23,7 +23,7 @@ final class NodeUnderTest {
         let (client, peer, control) = (try ReservedPort(), try ReservedPort(), try ReservedPort())
         ports = [client, peer, control]
         // Use a transport without credentials, because the default transport would use KV_TOKEN and KV_CA.
-        let transport = Transport(Access(), traces: false)
+        let transport = Transport(Access(), isTracingEnabled: false)
         probe = NodeProbe(
             endpoint: Endpoint(
                 url: "http://\(client.address)", timeout: NodeUnderTest.stepTimeout, transport: .success(transport))

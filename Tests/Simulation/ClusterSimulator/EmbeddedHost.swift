@@ -23,11 +23,11 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
         self.process = process
         self.controller = controller
         self.time = time
-        standby = Standby(host: process.name, settings: controller.settings, clock: controller.clock)
+        standby = Standby(hostNodeName: process.name, settings: controller.settings, clock: controller.clock)
         core = EmbeddedCore(
             name: process.name, settings: controller.settings, mayCreateCluster: mayCreateCluster, system: self,
             logger: TraceLog.logger("\(process.name) controller", time: time), clock: controller.clock,
-            transfer: { node in process.put(.perform { $0?.systemReplica.transferLeadership(to: node) }) },
+            transferLeadership: { node in process.put(.perform { $0?.systemReplica.transferLeadership(to: node) }) },
             makeRandom: { Randomness(time.random.next()) })
         tick()
     }

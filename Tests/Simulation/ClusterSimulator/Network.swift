@@ -224,7 +224,7 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
             forInbound: identity.boot, outboundBoot: back.outgoing?.boots.receiver,
             isOtherProcess: back.outgoing?.copies.receiver != (copy != nil))
         if objection != nil, let mark = back.mark {
-            onEvent(.received(from: link.peer.id, [.journal(.remembered(mark))]))
+            onEvent(.received(from: link.peer.id, [.journal(.lastKnownMark(mark))]))
         }
         guard objection == nil, link.boots.confirmOutbound(other.identity.boot) else {
             return time.count(.rejectedGreetings)

@@ -22,7 +22,7 @@ struct OutageRecovery {
         guard time.violations.isEmpty, cluster.controller.call({ $0.health().verdict }) == .failed,
             kind == .cutOff || kind == .wipe || victims.allSatisfy({ $0.process == nil })
         else { return }
-        guard let plan = cluster.recover(RecoveryRequest(isRehearsal: true)), let map = cluster.controller.map else {
+        guard let plan = cluster.recover(RecoveryRequest(isDryRun: true)), let map = cluster.controller.map else {
             return time.fail(.liveness, "there is no recovery plan")
         }
         let intact = map.nodes.filter { node in !victims.contains { $0.name == node.name } }.map(\.id)

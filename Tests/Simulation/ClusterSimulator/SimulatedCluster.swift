@@ -196,7 +196,9 @@ final class SimulatedCluster {
 
     /// The only operator intervention.
     private func followAdvice() {
-        for host in hosts where host.process?.core.cluster.leftBehind?.wasServing == true { host.wipe(downFor: 0) }
+        for host in hosts where host.process?.core.cluster.applicableDropEvidence?.wasServing == true {
+            host.wipe(downFor: 0)
+        }
         for host in hosts where host.isLost && controller.map?.nodes.contains(where: { $0.name == host.name }) == true {
             controller.call { try $0.remove(host.name) }
         }

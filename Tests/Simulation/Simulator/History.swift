@@ -167,7 +167,7 @@ public struct LinearizabilityChecker {
             return write(call.operation, version: version == .zero ? nil : version, number: number, state)
         case nil, .unknown:
             return write(call.operation, version: nil, number: nil, state)
-        case .passed, .rejected, .transacted:
+        case .barrierPassed, .rejected, .transacted:
             return state
         }
     }

@@ -74,7 +74,7 @@ public struct Observation: Sendable {
         case .notANumber(let current): ending = .failed(current)
         case .rejected: ending = .notApplied
         case nil, .unknown: ending = .unknown
-        case .passed, .transacted: return nil
+        case .barrierPassed, .transacted: return nil
         }
         if action == .read, ending == .unknown || ending == .notApplied { return nil }
     }

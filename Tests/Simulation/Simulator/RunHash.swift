@@ -76,7 +76,7 @@ struct RunHash {
         case .query(let round, let key):
             add(11, key.bytes)
             add(round)
-        case .known(let round, let key, let record):
+        case .queryResult(let round, let key, let record):
             add(12, key, record)
             add(round)
         case .digest(let round): add(13, round)
@@ -99,7 +99,7 @@ struct RunHash {
             if let response { add(response.digest) }
             for entry in response?.entries ?? [] { add(31, entry.key, entry.version ?? .zero) }
         case .predecessor(let followed, let history): add(40, followed.counter, UInt64(history?.changes.count ?? 0))
-        case .wishToLead: add(22)
+        case .leadershipRequest: add(22)
         case .handOver: add(23)
         case .resigned: add(24)
         case .install(let membership): add(25, membership.epoch)
@@ -122,7 +122,7 @@ struct RunHash {
             for outcome in outcomes { add(outcome) }
         case .value(let record): add(1, Key(unchecked: []), record)
         case .absent: add(2)
-        case .passed: add(3)
+        case .barrierPassed: add(3)
         case .written(let version, let acks, let required, let value):
             add(4, UInt64(clamping: acks), UInt64(clamping: required))
             add(version)

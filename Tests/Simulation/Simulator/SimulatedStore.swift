@@ -83,8 +83,8 @@ public struct SimulatedStore: ReplicaStore {
     // MARK: - The machine's view
 
     public var state: PartitionState { visible.state }
-    public var newest: Version { visible.newest }
-    public var register: Found<Register> {
+    public var highestVersion: Version { visible.newest }
+    public var register: LookupResult<Register> {
         visible.isRegisterCorrupt ? .corrupt : visible.register.map { .found($0) } ?? .absent
     }
     public var isStateDurable: Bool { durable >= stateAt }
@@ -99,17 +99,17 @@ public struct SimulatedStore: ReplicaStore {
 
     public func sum(ofBucket bucket: Int) -> UInt64 { visible.digest.buckets[bucket] }
 
-    public func version(of key: Key) -> Found<Version> {
+    public func version(of key: Key) -> LookupResult<Version> {
         guard let slot = visible.slots[key] else { return .absent }
         return slot.corruption == .whole || reported.contains(key) ? .corrupt : .found(slot.version)
     }
 
-    public func record(of key: Key) -> Found<Record> {
+    public func record(of key: Key) -> LookupResult<Record> {
         guard let slot = visible.slots[key] else { return .absent }
         return slot.corruption == nil ? .found(slot.record) : .corrupt
     }
 
-    public mutating func put(_ key: Key, _ record: Record, replacing: Found<Version>) {
+    public mutating func put(_ key: Key, _ record: Record, replacing: LookupResult<Version>) {
         let old = replacing == .absent ? nil : replacing.value ?? visible.slots[key]?.version
         reported.remove(key)
         visible.digest.update(key, from: old, to: record.version, seed: Self.digestSeed)
@@ -151,13 +151,13 @@ public struct SimulatedStore: ReplicaStore {
     public var hasJournalSpace: Bool = true
     public func canStoreOnFullDisk(bytes: Int) -> Bool { hasJournalSpace }
 
-    public func versions(after: Key?, through: Key?, limit: Int) -> Found<WalkPage> {
+    public func versions(after: Key?, through: Key?, limit: Int) -> LookupResult<WalkPage> {
         let slots = visible.slots.filter { slot in after.map { $0 < slot.key } ?? true }.sorted { $0.key < $1.key }
         let entries = slots.prefix(limit).map { WalkPage.Entry(key: $0.key, version: $0.value.version) }
         return .found(WalkPage(entries: entries, next: entries.count < slots.count ? entries.last?.key : nil))
     }
 
-    public func walked(_ page: WalkPage, after: Key?) -> WalkPage {
+    public func finishWalkPage(_ page: WalkPage, after: Key?) -> WalkPage {
         let entries = page.entries.map { reported.contains($0.key) ? .init(key: $0.key, version: .zero) : $0 }
         return WalkPage(entries: entries, next: page.next)
     }

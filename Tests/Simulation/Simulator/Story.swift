@@ -24,7 +24,7 @@ enum TraceFormat {
         case .verify(let round, let claim): "verify(\(round), \(claim.keys))"
         case .verified(let round): "verified(\(round))"
         case .query(let round, let key): "query(\(round), \(key))"
-        case .known(let round, let key, let record): "known(\(round), \(key) = \(record.map(text) ?? "nothing"))"
+        case .queryResult(let round, let key, let record): "known(\(round), \(key) = \(record.map(text) ?? "nothing"))"
         case .digest(let round): "digest(\(round))"
         case .digested(let round, _): "digested(\(round))"
         case .walk(let round, let buckets, let after):
@@ -46,7 +46,7 @@ enum TraceFormat {
                 + (response?.entries.map { "\($0.key) \($0.version?.description ?? "nothing")" }.joined(separator: ", ")
                     ?? "forgotten") + ")"
         case .predecessor(let followed, let history): "followed \(followed)\(history == nil ? "" : ", with its log")"
-        case .wishToLead: "wish to lead"
+        case .leadershipRequest: "wish to lead"
         case .handOver: "hand over"
         case .resigned: "resigned"
         case .install(let membership): "install(\(text(membership)))"
@@ -106,7 +106,7 @@ enum TraceFormat {
         switch outcome {
         case .value(let record): "value \(text(record))"
         case .absent: "absent"
-        case .passed: "passed"
+        case .barrierPassed: "passed"
         case .written(let version, let acks, let required, let value):
             "written @\(version) on \(acks)/\(required)\(value.map { " = \($0)" } ?? "")"
         case .transacted(let holds, let outcomes): "\(holds ? "then" : "else") \(outcomes.map(text))"

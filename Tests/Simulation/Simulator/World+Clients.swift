@@ -149,7 +149,7 @@ extension World {
             {
                 queue.schedule(.breakdown(node), at: now)
             }
-        case .passed:
+        case .barrierPassed:
             report.metrics.responded += 1
             listed(reply.id, leader: node, state)
         default:

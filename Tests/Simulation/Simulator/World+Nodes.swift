@@ -11,7 +11,7 @@ final class SimulatedProcess {
     init(_ machine: PartitionMachine, verifiesReads: Bool, transfersLogs: Bool, sendsApply: Bool) {
         self.machine = machine
         self.machine.verifiesReads = verifiesReads
-        self.machine.transfersLogs = transfersLogs
+        self.machine.transfersChangeLogs = transfersLogs
         self.machine.sendsApply = sendsApply
     }
 
@@ -148,7 +148,7 @@ extension World {
         if ballot != led { leads(node, under: ballot) }
         let appended = node.turn.store.appended
         if appended > before { inspect(node, count: Int(appended - before)) }
-        for outgoing in output.now { send(outgoing, from: node) }
+        for outgoing in output.immediate { send(outgoing, from: node) }
         if !output.afterPersist.isEmpty {
             if node.turn.store.durable == appended {
                 for outgoing in output.afterPersist { send(outgoing, from: node) }

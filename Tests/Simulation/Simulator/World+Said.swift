@@ -12,7 +12,7 @@ extension World {
                 violation(
                     .durability, "\(node.id) says that it obeys \(outgoing.header.ballot), which is not on its disk")
             }
-        case .known(_, let key, let record?): checkHeld(key, record.version, by: node)
+        case .queryResult(_, let key, let record?): checkHeld(key, record.version, by: node)
         case .copied(let key, let version): checkHeld(key, version, by: node)
         case .copyAll(let round, let records): copiedTogether[outgoing.header.ballot, default: [:]][round] = records
         case .register(let register):

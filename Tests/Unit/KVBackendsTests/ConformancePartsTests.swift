@@ -63,8 +63,8 @@ import Testing
         #expect(files(5, without: [5]) == ["keys/k": 3, "new/1": 4])
         #expect(!model.isDurable(5, at: 6))
         #expect(model.isDurable(5, at: 7))
-        #expect(model.entryChangeCounts(at: 6) == 2...5)
-        #expect(model.entryChangeCounts(at: 7) == 5...5)
+        #expect(model.possibleEntryChangeCounts(at: 6) == 2...5)
+        #expect(model.possibleEntryChangeCounts(at: 7) == 5...5)
     }
 
     @Test("RocksDB fails to open if its directory can't be listed for the initial sync", .needsExamples)
@@ -116,7 +116,7 @@ import Testing
         }
 
         func willEnter(_ call: SystemCall) -> Intervention {
-            guard call.kind == .getdents, recorder.object(call, 0) != nil else { return .none }
+            guard call.kind == .getdents, recorder.objectOfDescriptor(call, 0) != nil else { return .none }
             defer { count += 1 }
             return count == target ? .fail(EIO) : .none
         }

@@ -119,7 +119,7 @@ import Testing
         try StorageConversion(
             from: source, to: target, partitions: Self.partitions, disk: SystemDisk(),
             limits: FlushJob.Limits(operations: 20, bytes: 8 << 10)
-        ).run(nodeNames: { _ in ["note", "absent"] }, report: { _ in })
+        ).run(nodeMetadataNames: { _ in ["note", "absent"] }, report: { _ in })
     }
 
     @Test("all data is converted between any two backends", arguments: pairs)

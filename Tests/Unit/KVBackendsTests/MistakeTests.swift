@@ -73,8 +73,8 @@ import Testing
     @Test func `an external store is wiped after each case, and fault injection is skipped`() throws {
         let place = try TestDirectory()
         let suite = try suite(.none, external: place.path)
-        #expect(try suite.locateEmptyStore() == .outside)
-        #expect(try self.suite(.none).locateEmptyStore() == .directory)
+        #expect(try suite.requireEmptyStore() == .outside)
+        #expect(try self.suite(.none).requireEmptyStore() == .directory)
         for test in ConformanceSuite.basicCases.prefix(2) { #expect(try suite.run(test) == .passed) }
         guard case .skipped(let reason) = try suite.run(test("after a power cut")) else { throw CancellationError() }
         #expect(reason.contains("outside its directory"))
@@ -83,7 +83,7 @@ import Testing
     @Test func `an external store that cannot be deleted is rejected`() throws {
         let place = try TestDirectory()
         let suite = try suite(.keepsExternalData, external: place.path)
-        let failure = try #require(throws: ConformanceFailure.self) { try suite.locateEmptyStore() }
+        let failure = try #require(throws: ConformanceFailure.self) { try suite.requireEmptyStore() }
         #expect(failure.message.contains("deleteExternalData"))
     }
 

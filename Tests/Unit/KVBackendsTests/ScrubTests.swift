@@ -15,7 +15,7 @@ import Testing
         func append(_ event: StorageEvent) {
             switch event {
             case .scrubbed, .inconsistent, .unverified: return  // no digests are stored here
-            case .unreachable: return  // also reported for a concurrent purge, which the core rules out
+            case .lookupFailed: return  // also reported for a concurrent purge, which the core rules out
             default: break
             }
             events.withLock { $0.append(event) }
@@ -33,7 +33,7 @@ import Testing
 
     private func scrubber(_ backend: any StorageBackend, _ findings: Findings) -> Scrubber {
         Scrubber(
-            backend, partitions: ConformanceSuite.partitions, first: 3, seed: 1,
+            backend, partitions: ConformanceSuite.partitions, firstPartition: 3, seed: 1,
             limits: Scrubber.Limits(bytesPerSecond: 1 << 20, passIntervalMilliseconds: 0), isFlushing: { false },
             report: { findings.append($0) })
     }

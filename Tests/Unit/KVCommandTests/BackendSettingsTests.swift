@@ -70,11 +70,11 @@ import Testing
         let text = text(["lmdb", "file", "sqlite", "file", "sqlite"].map { #""type": "\#($0)""# })
         let cluster = try ClusterConfiguration.load(text: text, source: "test", knownBackends: BackendRegistry.standard)
         #expect(try JoinConfiguration(text: JoinConfiguration.template(of: cluster), source: "").backendType == "file")
-        #expect(NodeJoin.defaultBackend(cluster: "file", options: []) == "file")
+        #expect(NodeJoin.defaultBackend(clusterBackend: "file", options: []) == "file")
         for other in ["plugin", "custom", nil] {
-            #expect(NodeJoin.defaultBackend(cluster: other, options: []) == "lmdb")
+            #expect(NodeJoin.defaultBackend(clusterBackend: other, options: []) == "lmdb")
         }
-        #expect(NodeJoin.defaultBackend(cluster: "lmdb", options: ["readers"]) == "sqlite")
+        #expect(NodeJoin.defaultBackend(clusterBackend: "lmdb", options: ["readers"]) == "sqlite")
     }
 
     @Test func `the backend list shows the option declarations`() throws {

@@ -172,10 +172,10 @@ final class ScriptedController: ControllerService {
     func retire() async throws { try ask("retire") }
 
     func recover(_ request: RecoveryRequest) async throws -> RecoveryDocument {
-        let what = request.isRehearsal ? "rehearse" : "recover"
+        let what = request.isDryRun ? "rehearse" : "recover"
         try ask("\(what)\(request.acceptsLoss ? " accepting loss" : ""): \(request.restored.joined(separator: " "))")
         return RecoveryDocument(
-            cluster: "test", done: !request.isRehearsal, needed: true, level: 6, nodes: [], partitions: 64,
+            cluster: "test", done: !request.isDryRun, needed: true, level: 6, nodes: [], partitions: 64,
             incomplete: [], nodesToStop: [])
     }
 

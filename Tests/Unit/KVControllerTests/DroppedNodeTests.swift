@@ -65,7 +65,7 @@ import Testing
         _ = try cluster.core.heartbeat(heartbeat)
         #expect(removals() == [["worker3"]])
         let error = #expect(throws: ControllerError.self) { try cluster.core.remove("worker2") }
-        #expect(error?.code == .conflict && cluster.core.clusterMap?.dropped(named: "worker2") != nil)
+        #expect(error?.code == .conflict && cluster.core.clusterMap?.droppedNode(named: "worker2") != nil)
         try cluster.run(6_000)
         #expect(removals() == [["worker2"], ["worker3"]])
         try cluster.core.remove("worker2")

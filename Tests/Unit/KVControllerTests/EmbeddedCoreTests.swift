@@ -63,7 +63,8 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
             name: four[0], settings: settings ?? cluster.fake.settings, mayCreateCluster: mayCreateCluster,
             system: system,
             logger: FakeCluster.silent, clock: cluster.fake.clock.clock,
-            transfer: { [system] in system.transfers.append($0) }, makeRandom: { SystemRandomNumberGenerator() })
+            transferLeadership: { [system] in system.transfers.append($0) },
+            makeRandom: { SystemRandomNumberGenerator() })
     }
 
     private var failAfter: Int { cluster.fake.settings.failAfterMilliseconds }
@@ -260,7 +261,7 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         #expect(throws: ControllerError.self, "joined nodes need time to reach it") { try host.heartbeat(empty[0]) }
         #expect(host.hasDetectedCluster == lastHasMap)
         #expect(
-            (host.foundingStatus(member: nil).obstacle?.contains("worker4 of an existing cluster") == true)
+            (host.foundingStatus(memberAddress: nil).obstacle?.contains("worker4 of an existing cluster") == true)
                 == lastHasMap)
         cluster.fake.clock.advance(2_500)
         #expect((try? host.heartbeat(empty[0]))?.verdict == (lastHasMap ? nil : .newIdentity))

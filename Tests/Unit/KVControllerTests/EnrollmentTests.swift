@@ -53,7 +53,7 @@ import Testing
         try cluster.loseController()
         cluster.fake.nodes[4].isUp = false
         try cluster.run(1000)
-        try cluster.core.beginRecovery(RecoveryRequest(isRehearsal: true))
+        try cluster.core.beginRecovery(RecoveryRequest(isDryRun: true))
         try cluster.run(1000)
         #expect(try cluster.core.pollRecovery() == nil, "the round must wait for the joined node")
         cluster.core.cancelRecovery()

@@ -54,9 +54,9 @@ import Testing
             #expect(try cluster.recover(RecoveryRequest()).done && cluster.core.clusterMap!.epoch > ballot)
             return
         }
-        var request = RecoveryRequest(isRehearsal: true)
+        var request = RecoveryRequest(isDryRun: true)
         #expect(try cluster.recover(request).nodes.first { $0.name == "worker2" }?.state == .unverified)
-        (request.isRehearsal, request.excluded) = (false, ["worker2"])
+        (request.isDryRun, request.excluded) = (false, ["worker2"])
         #expect(try cluster.recover(request).done && cluster.core.clusterMap!.epoch < 1 << 41)
     }
 

@@ -6,7 +6,7 @@ import Testing
 
 /// The losses that a recovery plan reports.
 @Suite struct PlanTests {
-    private let rehearsal = RecoveryRequest(isRehearsal: true)
+    private let rehearsal = RecoveryRequest(isDryRun: true)
 
     @Test func `partitions without a replica are lost, and a restore is advised for only those`() throws {
         var cluster = try CoreCluster()

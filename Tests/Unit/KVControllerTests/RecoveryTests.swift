@@ -18,7 +18,7 @@ import Testing
         try await cluster.restartController(from: FakeBackend())
         try await cluster.run(3000)
 
-        let rehearsal = try await cluster.recover(RecoveryRequest(isRehearsal: true))
+        let rehearsal = try await cluster.recover(RecoveryRequest(isDryRun: true))
         #expect(!rehearsal.done && rehearsal.needed && rehearsal.incomplete.isEmpty)
         #expect(await cluster.controller.clusterMap == nil, "nothing was changed")
 

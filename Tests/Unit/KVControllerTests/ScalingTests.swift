@@ -146,7 +146,7 @@ import Testing
         for index in 0..<3 { recordHeartbeat(index) }
         #expect(founding.awaitedNodes == ["worker4"] && !founding.mayCreateCluster)
         let forbidden = founding
-        #expect(founding.allow(now: 0).obstacle.contains("Start worker4"))
+        #expect(founding.allowCreation(now: 0).obstacle.contains("Start worker4"))
         #expect(founding.awaitedNodes == ["worker4"])
         #expect(!founding.isReadyToCreate(now: 60_000))
         recordHeartbeat(3, mapEpoch: isClusterRunning ? 1 : 0)

@@ -75,7 +75,7 @@ import Testing
         cluster.fake.settings.nodes.removeAll { $0 == name }
         try cluster.loseController()
         try cluster.run(1_000)
-        let plan = try cluster.recover(RecoveryRequest(isRehearsal: true))
+        let plan = try cluster.recover(RecoveryRequest(isDryRun: true))
         #expect(plan.incomplete == [0] && plan.nodes.first { $0.name == name }?.state == .unverified)
         #expect(!cluster.core.reachableNodes().contains { $0.name == name })
         var request = RecoveryRequest(acceptsLoss: true)
@@ -93,7 +93,7 @@ import Testing
         let name = try addImpostor(.removed, to: &cluster)
         try cluster.loseController()
         try cluster.run(1_000)
-        let plan = try cluster.recover(RecoveryRequest(isRehearsal: true))
+        let plan = try cluster.recover(RecoveryRequest(isDryRun: true))
         #expect(plan.nodes.map(\.state) == [.responded, .responded, .responded, .unverified])
         var request = RecoveryRequest()
         request.excluded = [name]
@@ -133,7 +133,7 @@ import Testing
         try cluster.run(1_000)
         // The round lasts until its timeout, because a member is silent too.
         cluster.fake.nodes[3].isUp = false
-        try cluster.core.beginRecovery(RecoveryRequest(isRehearsal: true))
+        try cluster.core.beginRecovery(RecoveryRequest(isDryRun: true))
         if responds { try cluster.run(1_000) }
         cluster.fake.nodes[4].isUp = false
         try cluster.run(5_000)

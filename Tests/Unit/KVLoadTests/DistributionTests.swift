@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct DistributionTests {
     private func draw(_ distribution: LoadDistribution, records: Int, count: Int, inserted: [Int] = []) -> [Int] {
-        let ranks = RecordChooser.ranks(distribution, records: records)
+        let ranks = RecordChooser.zipfRanks(distribution, records: records)
         var chooser = RecordChooser(distribution, recordCount: records, ranks: ranks, seed: 7, first: 0)
         return (0..<count).map { _ in chooser.next(inserted: inserted) }
     }
@@ -77,7 +77,7 @@ import Testing
     @Test(arguments: LoadDistribution.allCases)
     func `the only record that a server holds is always chosen`(distribution: LoadDistribution) {
         for held in 0..<10 {
-            let ranks = RecordChooser.ranks(distribution, records: 10)
+            let ranks = RecordChooser.zipfRanks(distribution, records: 10)
             var chooser = RecordChooser(distribution, recordCount: 10, ranks: ranks, seed: 7, first: 0)
             for _ in 0..<5 { #expect(chooser.next(inserted: []) { $0 == held } == held) }
         }

@@ -29,7 +29,7 @@ import Testing
     ]
 
     private func find(_ bytes: some Sequence<UInt8>) throws(RequestHead.NeedsGeneralParser) -> RequestHead.ParsedHead? {
-        try RequestHead.find(in: ByteBuffer(bytes: bytes), maximumFields: 100)
+        try RequestHead.parse(in: ByteBuffer(bytes: bytes), maximumFields: 100)
     }
 
     /// The result of the general path's parser for these bytes; `nil` if it rejects them.

@@ -226,7 +226,7 @@ import Testing
         (.rejected(.full), 507, "disk_full"),
         (.notANumber(current: .one), 409, "not_a_number"),
         (.unknown(acked: 1, required: 2), 504, "outcome_unknown"),
-        (.passed, 500, "internal"),
+        (.barrierPassed, 500, "internal"),
     ])
     func `failed outcomes map to problem responses`(outcome: Outcome, status: Int, code: String) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in

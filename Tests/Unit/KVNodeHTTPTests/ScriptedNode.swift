@@ -109,7 +109,7 @@ final class ScriptedNode: NodeService {
             return (script.news, script.offered)
         }
         for (index, piece) in news.enumerated() {
-            if offered.contains(index), request.shortcut?.trySend(piece) == true {
+            if offered.contains(index), request.fastPath?.trySend(piece) == true {
                 script.withLock { $0.taken += 1 }
             } else {
                 try await tell(piece)

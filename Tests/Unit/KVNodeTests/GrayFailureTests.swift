@@ -84,7 +84,7 @@ import Testing
         let cluster = try TestCluster(nodes: 1)
         let members = try await start(cluster)
         let (node, read) = (members[0].node, DispatchSemaphore(value: 0))
-        node.core.put(.perform { _ in read.wait() })
+        node.core.enqueue(.perform { _ in read.wait() })
         do {
             defer { read.signal() }
             try await eventually("the controller reports it") {

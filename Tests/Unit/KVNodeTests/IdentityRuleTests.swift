@@ -17,7 +17,7 @@ import Testing
     }
 
     @Test func aMarkFromAPeerOnTheSameMachineDoesNotStartTheWait() {
-        var gate = StartGate(peers: [NodeID(2), NodeID(3), NodeID(4)], siblings: [NodeID(2)], now: 0)
+        var gate = StartGate(peers: [NodeID(2), NodeID(3), NodeID(4)], sameMachinePeers: [NodeID(2)], now: 0)
         gate.recordConfirmation(from: NodeID(2), now: 0)
         #expect(!gate.allowsVotes(with: NodeID(2), now: 60_000))
         gate.recordConfirmation(from: NodeID(3), now: 60_000)

@@ -192,7 +192,7 @@ import Testing
                 core.turn([.peer(.disconnected(peer)), .peer(.connected(peer))])
             }
             let header = Header(epoch: 1, ballot: .zero, purgeEpoch: 0)
-            core.turn([.peer(.received(from: peer, [.machine(PartitionID(0), header, .wishToLead)]))])
+            core.turn([.peer(.received(from: peer, [.machine(PartitionID(0), header, .leadershipRequest)]))])
             // The first message that is delivered creates the machine.
             #expect((core.replicas[PartitionID(0)] != nil) == isClean)
         }

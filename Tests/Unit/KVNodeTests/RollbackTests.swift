@@ -14,7 +14,7 @@ import Testing
 
     /// Boot n starts at position 100 n.
     private func history(_ boots: ClosedRange<UInt64>) -> JournalHistory {
-        boots.reduce(into: JournalHistory()) { $0.recordStart(boot: $1, nonce: $1, found: 100 * $1) }
+        boots.reduce(into: JournalHistory()) { $0.recordStart(boot: $1, nonce: $1, journalPosition: 100 * $1) }
     }
 
     @Test func restartsDoNotHideLostEntries() {

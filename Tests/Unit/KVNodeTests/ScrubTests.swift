@@ -205,7 +205,8 @@ import Testing
         }
         let bucket: UInt64 = 1 << UInt64(PartitionDigest.bucket(of: key))
         #expect(store.digest.differing(from: before) == bucket)
-        let page = store.walked(try #require(store.versions(after: nil, through: nil, limit: 100).value), after: nil)
+        let page = store.finishWalkPage(
+            try #require(store.versions(after: nil, through: nil, limit: 100).value), after: nil)
         #expect(page.entries.filter { $0.version == .zero }.map(\.key) == [key])
         store.put(key, Fixture.record(key, sequence), replacing: .corrupt)
         #expect(store.record(of: key).value == Fixture.record(key, sequence))

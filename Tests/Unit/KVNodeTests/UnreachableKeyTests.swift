@@ -56,7 +56,8 @@ private struct NoLinks: PeerLinks {
         return storage.flushedPosition == storage.appended
     }
     var scrubber = Scrubber(
-        backend, partitions: 1, first: 0, seed: 1, limits: .init(bytesPerSecond: 1 << 20, passIntervalMilliseconds: 0),
+        backend, partitions: 1, firstPartition: 0, seed: 1,
+        limits: .init(bytesPerSecond: 1 << 20, passIntervalMilliseconds: 0),
         isFlushing: { false }, report: { _ = mailbox.put(.storage($0)) })
     #expect(scrubber.step(now: 0) == .worked)
     if isPurged { storage.purge(partition, key, replacing: version) }

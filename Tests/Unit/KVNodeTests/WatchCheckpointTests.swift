@@ -13,8 +13,8 @@ import Testing
         let bytes = cursor.bytes(since: (99, saved))
         let short = try #require(WatchCursor(bytes: bytes))
         #expect(bytes.count < 64 && short.checkpoint == 99)
-        #expect(short.completed(from: saved) == cursor)
-        #expect(short.completed(from: WatchCursor(cluster: 7, partitions: 8)) == nil)
+        #expect(short.fillingMissingVersions(from: saved) == cursor)
+        #expect(short.fillingMissingVersions(from: WatchCursor(cluster: 7, partitions: 8)) == nil)
         for length in bytes.indices { #expect(WatchCursor(bytes: Array(bytes.prefix(length))) == nil) }
         #expect(WatchCursor(bytes: bytes.dropLast() + [0x7F]) == nil, "a partition beyond the last")
     }

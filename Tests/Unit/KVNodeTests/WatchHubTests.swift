@@ -7,7 +7,8 @@ import Testing
     @Test(arguments: 0..<40 as Range<UInt64>)
     func `watchers that join, lag and leave get every change once or a reset`(seed: UInt64) {
         let limits = WatchHub.Limits(
-            exactFeeds: [1, 3, 128][Int(seed % 3)], queueBytes: 2_000, totalBytes: seed % 5 == 0 ? 4_000 : 1 << 30,
+            maximumExactFeeds: [1, 3, 128][Int(seed % 3)], queueBytes: 2_000,
+            totalBytes: seed % 5 == 0 ? 4_000 : 1 << 30,
             catchUpPollsPerLeader: 2, watchersPerTurn: 8)
         let world = WatchWorld(seed: seed, partitions: 4, limits: limits)
         let mayLose = seed % 2 == 1
@@ -109,7 +110,7 @@ import Testing
         for number in 0..<400 {
             let key = Array("\(number < 200 ? "services" : "locks")/\(random.next())".utf8)
             let feed = WatchScope(prefix: key, isExactKey: true, includesValues: true).feedScope(
-                among: feeds, exactFeeds: 32)
+                among: feeds, maximumExactFeeds: 32)
             #expect(key.starts(with: feed.prefix) && feed.prefix.contains(UInt8(ascii: "/")))
             feeds.insert(feed)
         }

@@ -124,7 +124,7 @@ final class WatchWorld: WatchRoutes {
             polls += 1
             nodes[Int(poll.node.rawValue)].add(
                 PendingWatchPoll(
-                    partitions: poll.partitions, prefix: poll.scope.prefix, values: true, receivedAt: now,
+                    partitions: poll.partitions, prefix: poll.scope.prefix, includesValues: true, receivedAt: now,
                     deadline: now + UInt64(poll.waitMilliseconds)
                 ) { [replies] reply in replies.all.locked { $0.append((poll, reply)) } })
         }

@@ -47,7 +47,7 @@ import Testing
     ) {
         let listener = Listener()
         var request = WatchRequest(prefix: Array(prefix.utf8), values: true, after: after)
-        request.shortcut = loop.map { loop in
+        request.fastPath = loop.map { loop in
             WatchFastPath(on: loop) { news in
                 #expect(loop.inEventLoop)
                 guard listener.offers.add(1, ordering: .relaxed).newValue % 3 != 0 else { return false }

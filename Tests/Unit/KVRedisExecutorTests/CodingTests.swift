@@ -20,7 +20,7 @@ import Testing
         listeners: [ListenerAddress(address: "h:1", isOnLeaderNode: true)])
 
     private static var batch: ListenerMessage {
-        var pop = Request(.call(Request.Call(words: "BRPOP queue 0")), database: 3, version: .resp3)
+        var pop = Request(.call(Request.Call(words: "BRPOP queue 0")), database: 3, protocolVersion: .resp3)
         (pop.waiter, pop.resumePosition) = (Request.Waiter(id: 9, ticket: 1 << 60, isFinalAttempt: true), [1, 2])
         let steps: [Request.Step] = [.call(Request.Call(words: "GET a")), .responded([3])]
         let requests = [

@@ -88,7 +88,7 @@ final class FakeListener: ClientHost {
     }
 
     func loseLeader() {
-        client.noteLostLeader()
+        client.recordLostLeader()
         for finish in exchange(&stuckCalls, with: []) { finish(.unknown) }
     }
 

@@ -102,7 +102,7 @@ final class FakePartition: ApplicationHost, PartitionReader {
     func expire(_ keys: some Sequence<Key>, at wall: UInt64) {
         for key in keys {
             guard let record = records[key], (1...wall).contains(record.expiresAt) else { continue }
-            expirations.append(Expiration(key: key, expiresAt: record.expiresAt, value: record.value))
+            expirations.append(Expiration(key: key, expiresAt: record.expiresAt, valuePrefix: record.value))
             records[key] = nil
         }
     }
@@ -110,7 +110,7 @@ final class FakePartition: ApplicationHost, PartitionReader {
     @discardableResult
     func perform(_ operation: Operation) -> Outcome {
         guard case .transaction(let transaction) = operation else {
-            return isIncomplete ? .rejected(.electing) : .passed
+            return isIncomplete ? .rejected(.electing) : .barrierPassed
         }
         if let outcome = intercept(transaction) { return outcome }
         for case .put(let key, let value, _, _) in transaction.then

@@ -12,7 +12,7 @@ import Testing
     init() {
         var settings = RedisApplication.Settings { nil }
         settings.limits.pageBytes = 64
-        settings.limits.writtenRecords = 520
+        settings.limits.maximumWrittenRecords = 520
         partition.elect(RedisApplication(host: partition, settings: settings, seed: 99))?.stop()
         listener = partition.addListener()
         for _ in 0..<3 { listener.run("RPUSH list" + String(repeating: " an-element-with-a-record", count: 160)) }

@@ -28,7 +28,7 @@ import Testing
     }
 
     @Test func `a command is encoded after its connection state`() throws {
-        var pop = Request(.call(Request.Call(words: "BRPOP q 0")), database: 4, version: .resp3)
+        var pop = Request(.call(Request.Call(words: "BRPOP q 0")), database: 4, protocolVersion: .resp3)
         (pop.waiter, pop.resumePosition) = (Request.Waiter(id: 9, ticket: 10, isFinalAttempt: true), [7, 8])
         let state: Bytes = [4, 3, 1, 1, 2, 7, 8, 1, 9, 10, 1]
         try check(
@@ -78,9 +78,9 @@ import Testing
     }
 
     @Test func `a part has its upload and its position`() throws {
-        let first = MessagePart(uploadID: 300, isRead: true, index: 0, isLast: false, bytes: [7, 8])
+        let first = MessagePart(uploadID: 300, isReadBatch: true, index: 0, isLast: false, bytes: [7, 8])
         try check(.part(first), is: [[3, 0xAC, 2, 1, 0, 0, 2, 7, 8]])
-        let last = MessagePart(uploadID: 4, isRead: false, index: 95, isLast: true, bytes: [9])
+        let last = MessagePart(uploadID: 4, isReadBatch: false, index: 95, isLast: true, bytes: [9])
         try check(.part(last), is: [[3, 4, 0, 95, 1, 1, 9]])
     }
 

@@ -152,7 +152,7 @@ import Testing
     }
 
     @Test func aLargeCommitReportsEveryKey() {
-        (partition.limits.writtenRecords, partition.largeCommits.stepRecords) = (10, 4)
+        (partition.limits.maximumWrittenRecords, partition.largeCommits.stepRecords) = (10, 4)
         partition.failOver()
         partition.run(for: 500)
         let keys = (10..<22).map { "k\($0)" }

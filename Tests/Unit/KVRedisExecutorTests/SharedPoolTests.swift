@@ -8,12 +8,12 @@ import Testing
 
     @Test func aReadOnlyTokenHasItsOwnPatternQuota() throws {
         let subscriptions = Subscriptions()
-        let (quota, extra) = (subscriptions.quota(ofReadOnly: "a"), Self.pattern("extra*"))
+        let (quota, extra) = (subscriptions.quota(forReadOnlyToken: "a"), Self.pattern("extra*"))
         for number in 0..<1_024 { quota.add(Self.pattern("\(number)*")) }
-        #expect(throws: CommandError.self) { try subscriptions.quota(ofReadOnly: "a").check([extra]) }
+        #expect(throws: CommandError.self) { try subscriptions.quota(forReadOnlyToken: "a").check([extra]) }
         try quota.check([Self.pattern("0*")])
-        try subscriptions.quota(ofReadOnly: "b").check([extra])
-        try subscriptions.quota(ofReadOnly: nil).check([extra])
+        try subscriptions.quota(forReadOnlyToken: "b").check([extra])
+        try subscriptions.quota(forReadOnlyToken: nil).check([extra])
         quota.remove(Self.pattern("0*"))
         try quota.check([extra])
     }

@@ -53,7 +53,7 @@ import Testing
 
     @Test func anAbandonedUploadFreesItsSlotAndAWritePreemptsARead() {
         func add(from sender: UInt64, isRead: Bool, to upload: inout Upload) -> Bool {
-            let part = MessagePart(uploadID: 1, isRead: isRead, index: 0, isLast: false, bytes: [1])
+            let part = MessagePart(uploadID: 1, isReadBatch: isRead, index: 0, isLast: false, bytes: [1])
             if case .incomplete = upload.add(part, from: sender, now: 0) { return true }
             return false
         }

@@ -21,7 +21,7 @@ import Testing
     private let existing = "EXISTS " + keys.joined(separator: " ")
 
     init() {
-        partition.limits.writtenRecords = 10
+        partition.limits.maximumWrittenRecords = 10
         partition.largeCommits.stepRecords = 4
         partition.acceptsReclaimNotesWhenFull = true
         partition.failOver()
@@ -63,7 +63,7 @@ import Testing
 
     /// The same commands are divided, but a transaction on a full disk can delete all their records.
     private func permitLongTransactions() {
-        (partition.limits.writtenRecords, partition.largeCommits.maximumUndividedRecords) = (1_000, 10)
+        (partition.limits.maximumWrittenRecords, partition.largeCommits.maximumUndividedRecords) = (1_000, 10)
         partition.failOver()
         listener.run("SET small 1")
     }
@@ -259,7 +259,7 @@ import Testing
 
     /// The reclaimer needs more than the interval at which the root is checked for a restore.
     @Test func aLongFlushOverPendingWritesDoesNotStartOver() {
-        (partition.limits.writtenRecords, partition.largeCommits.stepRecords) = (1_000, 1_000)
+        (partition.limits.maximumWrittenRecords, partition.largeCommits.stepRecords) = (1_000, 1_000)
         partition.failOver()
         partition.intercept = { [partition] in
             if $0.then.contains(where: { $0.key == FakePartition.key("k0") }) { partition.isFull = true }
@@ -486,7 +486,7 @@ import Testing
         let result = listener.start(command)
         partition.run(for: 700)
         partition.intercept = { _ in nil }
-        listener.client.noteLostLeader()
+        listener.client.recordLostLeader()
         partition.failOver()
         partition.run(for: 1_000)
         #expect(result.text == ":1")

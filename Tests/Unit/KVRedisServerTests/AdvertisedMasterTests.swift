@@ -13,7 +13,7 @@ import Testing
         var master = AdvertisedMaster(ownAddress: "b")
         let changes = ["Abc", "", "b", "bC", "bC"].map { master.update(listeners($0), now: 0) }
         #expect(changes == [nil, nil, nil, .init(old: "a", new: "c"), nil])
-        #expect(master.advertise() == "c")
+        #expect(master.addressToAdvertise() == "c")
     }
 
     @Test(arguments: [false, true]) func `a failed poll is announced only if a client was given the wrong master`(
@@ -21,14 +21,14 @@ import Testing
     ) {
         var master = AdvertisedMaster(ownAddress: "b")
         #expect(["Ab", ""].map { master.update(listeners($0), now: 0) } == [nil, nil])
-        if isAsked { #expect(master.advertise() == "b") }
+        if isAsked { #expect(master.addressToAdvertise() == "b") }
         #expect(master.update(listeners("Ab"), now: 0) == (isAsked ? .init(old: "b", new: "a") : nil))
     }
 
     @Test func `listeners agree on a master if the leader's node has no listener`() {
         var master = AdvertisedMaster(ownAddress: "c")
         #expect([0, 1_000].map { master.update(listeners("cab"), now: $0) } == [nil, nil])
-        #expect(master.advertise() == "a")
+        #expect(master.addressToAdvertise() == "a")
         #expect(master.update(listeners("cb"), now: 2_000) == .init(old: "a", new: "b"))
     }
 }

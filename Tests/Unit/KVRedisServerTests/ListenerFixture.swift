@@ -54,7 +54,7 @@ final class ListenerFixture {
         func recordTraffic(_ traffic: Traffic) {}
         func recordFailure(at key: Key, isWrite: Bool, afterMilliseconds duration: UInt64) {}
         func replication(at key: Key) async -> (replicas: Int, writeQuorum: Int)? { nil }
-        func checkIfCutOff(to key: Key, completion: @escaping @Sendable (Bool) -> Void) {
+        func checkIfCutOff(fromReplicasOf key: Key, completion: @escaping @Sendable (Bool) -> Void) {
             completion(isCutOff.load(ordering: .relaxed))
         }
     }

@@ -8,7 +8,7 @@ import Testing
         var end = PipelineEndDetector()
         for tick in 1...1_000 {
             let (bytes, isWhole) = input[tick % input.count]
-            end.noteInput(bytes: bytes)
+            end.recordInput(bytes: bytes)
             if case let verdict = end.tick(isBetweenCommands: isWhole), verdict != .pending { return (verdict, tick) }
         }
         return (.pending, 0)

@@ -165,7 +165,7 @@ import Testing
         redis.limits.pageBytes = 128
         try add(1...400)
         redis.expectTranscript("xgroup create x g 395\nxreadgroup group g a count 4 streams x >")
-        redis.limits.writtenRecords = 30
+        redis.limits.maximumWrittenRecords = 30
         redis.expectTranscript(
             """
             xtrim x maxlen 2 => :398

@@ -110,7 +110,9 @@ struct KeyListingTests {
 
     @Test func scanByTypeStaysWithinTheLimitOnReads() throws {
         let store = Store(count: 100)
-        (store.value, store.limits.valueBytes, store.limits.readBytes) = (Bytes(repeating: 0, count: 100), 100, 2_000)
+        (store.value, store.limits.valueBytes, store.limits.maximumReadBytes) = (
+            Bytes(repeating: 0, count: 100), 100, 2_000
+        )
         let found = try pages { try store.run("SCAN \($0) COUNT 1000 TYPE string").0 }
         #expect(Array(found.joined()) == (0..<100).map { .text("key:\(1_000_000 + $0)") })
     }
@@ -118,7 +120,7 @@ struct KeyListingTests {
     @Test func listingLongKeysStaysWithinTheLimitOnReads() throws {
         let redis = MemoryDatabase()
         for number in 0..<50 { redis("SET", String(repeating: "k", count: 500) + String(number), "") }
-        redis.limits.readBytes = 8_000
+        redis.limits.maximumReadBytes = 8_000
         #expect(Set(try pages { redis("SCAN", $0, "COUNT", 1_000) }.joined()).count == 50)
     }
 

@@ -5,7 +5,7 @@ import KVRedisCommands
 final class MemoryDatabase: RecordSource, CommandEnvironment {
     let layout = KeyLayout(database: "test")!
     let cursors = CursorTable(seed: 1)
-    var scripts: (any ScriptEngine)?
+    var scriptEngine: (any ScriptEngine)?
     var records: [Key: Record] = [:]
     var limits = CommandLimits()
     var now: UInt64 = 1_700_000_000_000
@@ -21,7 +21,7 @@ final class MemoryDatabase: RecordSource, CommandEnvironment {
         0
     }
     var subscriberCountsByPattern: [Bytes: Int] { [:] }
-    var subscriptions: [[Topic: Int]] { [] }
+    var subscriberCountsByListener: [[Topic: Int]] { [] }
 
     func read(_ keys: [Key]) -> [Record?] {
         reads += keys.count

@@ -39,7 +39,7 @@ struct NumberTests {
         #expect(try reader.varint() == .max)
         for input in [bytes, [2, 0], [0x80], Bytes(repeating: 0x80, count: 11)] {
             var reader = ByteReader(input)
-            #expect(throws: MalformedBytes.self) { try reader.sized() }
+            #expect(throws: MalformedBytes.self) { try reader.lengthPrefixed() }
         }
     }
 }

@@ -65,7 +65,7 @@ struct RecordSetTests {
     }
 
     @Test func rollbacksSurviveCompactionOfTheUndoLog() throws {
-        let records = open { $0.readBytes = 3 }
+        let records = open { $0.maximumReadBytes = 3 }
         for number: UInt8 in 0..<10 { try records.put(b, .init([number])) }
         records.beginCommand()
         for number: UInt8 in 10..<20 { try records.put(b, .init([number])) }
@@ -76,7 +76,7 @@ struct RecordSetTests {
     }
 
     @Test func limitsApplyToEachRequestSeparately() throws {
-        let records = open { ($0.writtenRecords, $0.writtenBytes, $0.maximumReadKeys) = (1, 2, 1) }
+        let records = open { ($0.maximumWrittenRecords, $0.maximumWrittenBytes, $0.maximumReadKeys) = (1, 2, 1) }
         _ = try records.get(a)
         #expect(throws: CommandAbort.overLimit("reads more than 1 keys")) { try records.get(b) }
         for _ in 0..<3 { try records.put(a, .init([1, 2])) }
@@ -89,7 +89,9 @@ struct RecordSetTests {
         _ = try records.get(b)
         try records.put(b, nil)
         #expect(records.writes.map(\.key) == [a, b])
-        #expect(throws: CommandAbort.overLimit("reads more than 1 bytes")) { try open { $0.readBytes = 1 }.get(a) }
+        #expect(throws: CommandAbort.overLimit("reads more than 1 bytes")) {
+            try open { $0.maximumReadBytes = 1 }.get(a)
+        }
     }
 
     @Test func scansSeeWritesWithinTheirPageOnly() throws {

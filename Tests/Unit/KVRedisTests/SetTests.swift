@@ -111,7 +111,7 @@ import Testing
     @Test func poppingMostOfALargeSetStaysWithinTheWriteLimit() {
         redis.limits.pageBytes = 48
         fill("s", 0..<1_000)
-        redis.limits.writtenRecords = 20
+        redis.limits.maximumWrittenRecords = 20
         let popped = redis("spop", "s", 990).flattenedStrings
         #expect(popped.count == 990 && Set(popped + redis("smembers", "s").flattenedStrings).count == 1_000)
         #expect(redis("scard", "s") == .count(10))

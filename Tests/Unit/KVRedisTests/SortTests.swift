@@ -54,7 +54,7 @@ import Testing
     @Test func repeatedLookupsAreLimited() throws {
         try store(["w:a": String(repeating: "1", count: 100)])
         redis.expectTranscript("rpush l" + String(repeating: " a", count: 20))
-        redis.limits.readBytes = 1_000
+        redis.limits.maximumReadBytes = 1_000
         redis.expectTranscript("sort l by w:* => !ERR the command looks up more than 1000 bytes")
     }
 

@@ -137,7 +137,7 @@ import Testing
 
     @Test func repeatedKeysCannotMultiplyTheWorkWithoutLimit() {
         redis("zadd", "z", 1, String(repeating: "m", count: 100))
-        redis.limits.readBytes = 1_000
+        redis.limits.maximumReadBytes = 1_000
         let keys = String(repeating: " z", count: 20)
         for name in ["zunion", "zinter", "zdiff", "zintercard"] {
             redis.expectTranscript("\(name) 20\(keys) => !ERR the command combines more than 1000 bytes")
@@ -227,7 +227,7 @@ import Testing
     @Test func removingMostOfALargeSetStaysWithinTheWriteLimit() {
         redis.limits.pageBytes = 64
         fill(500)
-        redis.limits.writtenRecords = 20
+        redis.limits.maximumWrittenRecords = 20
         redis.expectTranscript(
             """
             zremrangebyscore z 2 497 => :496

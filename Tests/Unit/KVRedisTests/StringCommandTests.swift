@@ -221,7 +221,7 @@ struct StringCommandTests {
             EXISTS d => 0
             BITOP NOT d a b => ERR BITOP NOT must be called with a single source key.
             """)
-        redis.limits.readBytes = 5
+        redis.limits.maximumReadBytes = 5
         redis.expectSession("BITOP OR d a a a => ERR the command combines more than 5 bytes...")
     }
 }

@@ -97,7 +97,7 @@ struct TreeCostTests {
         var head = try database.head()
         head.expiresAt = database.now + 5_000
         try database.commit { try $0.put(MemoryDatabase.treeKey, head) }
-        database.limits.writtenRecords = 40
+        database.limits.maximumWrittenRecords = 40
 
         let before = database.records
         #expect(database("LTRIM", "t", 0, 1_999) == CommandAbort.overLimit("writes more than 40 records").error.reply)

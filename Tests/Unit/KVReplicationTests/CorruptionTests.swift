@@ -122,7 +122,7 @@ extension Script {
         script.stores[NodeID(2)]?.falsify(x, as: nil)
         #expect(script.ask(.get(x))?.text == "kept")
         #expect([1, 2, 3].filter(script.isQuarantined) == [2])
-        #expect(script.machines[NodeID(2)]?.mismatches == 1)
+        #expect(script.machines[NodeID(2)]?.verificationMismatchCount == 1)
     }
 
     @Test(arguments: [1, 3] as [UInt32])

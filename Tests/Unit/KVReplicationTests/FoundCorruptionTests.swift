@@ -104,7 +104,7 @@ extension Message {
     /// Queries about single keys, and the messages that follow from them.
     fileprivate var isAboutRecords: Bool {
         switch self {
-        case .query, .known, .copy, .copied: true
+        case .query, .queryResult, .copy, .copied: true
         default: false
         }
     }

@@ -42,7 +42,7 @@ import Testing
         #expect(script.ask(.barrier) == .rejected(.electing))
         script.loses = { _ in false }
         script.run(milliseconds: 500)
-        #expect(script.ask(.barrier) == .passed)
+        #expect(script.ask(.barrier) == .barrierPassed)
         #expect(script.record(x, on: 2)?.value == Array("2".utf8))
         #expect(script.record(y, on: 2)?.value == Array("2".utf8))
     }

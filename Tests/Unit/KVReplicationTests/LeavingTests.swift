@@ -15,7 +15,7 @@ import Testing
         script.loses = { if case .accept = $0.outgoing.message { true } else { false } }
         let write = script.ask(.put(x, "a"), at: NodeID(1))
         tell(script, leaving: [1])
-        script.run(milliseconds: 20 * script.settings.drain)
+        script.run(milliseconds: 20 * script.settings.proposalDrainTimeout)
         #expect(script.leader == NodeID(1))
         #expect(script.responses[write] == nil)
         script.loses = { _ in false }

@@ -202,7 +202,7 @@ import Testing
             .transaction(Transaction(tests: [.init(x, .absent), .init(long, .absent)], then: [], otherwise: [])))
         #expect(script.expirations.map(\.key) == [x, long])
         #expect(script.expirations.map(\.expiresAt) == [expiresAt, expiresAt])
-        #expect(script.expirations.map(\.value) == [[], value])
+        #expect(script.expirations.map(\.valuePrefix) == [[], value])
     }
 
     @Test func aFailedConditionOnAnExpiredValueDeletesItToo() {
@@ -225,7 +225,7 @@ import Testing
         script.loses = { _ in false }
         script.run(milliseconds: 600)
         #expect(script.responses[write]?.version != nil)
-        #expect(script.responses[barrier] == .passed)
+        #expect(script.responses[barrier] == .barrierPassed)
     }
 
     /// A listing shows the content of the leader's store when its barrier arrived. A leader that has yet to learn of
@@ -239,7 +239,7 @@ import Testing
         script.crash(NodeID(1))
         script.loses = {
             switch $0.outgoing.message {
-            case .walk, .walked, .recentVersions, .recentVersionsFound, .query, .known: $0.from != $0.outgoing.to
+            case .walk, .walked, .recentVersions, .recentVersionsFound, .query, .queryResult: $0.from != $0.outgoing.to
             default: false
             }
         }
@@ -252,7 +252,7 @@ import Testing
         #expect(script.ask(.barrier) == .rejected(.electing))
         script.loses = { _ in false }
         script.run(milliseconds: 2_000)
-        #expect(script.ask(.barrier) == .passed)
+        #expect(script.ask(.barrier) == .barrierPassed)
         #expect(script.record(x, on: 2)?.value == Array("new".utf8))
     }
 

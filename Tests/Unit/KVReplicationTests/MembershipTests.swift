@@ -97,7 +97,7 @@ import Testing
         let state = try #require(script.machines[NodeID(1)]?.state)
         let header = Header(epoch: state.membership.epoch, ballot: state.promised, purgeEpoch: state.purgeEpoch)
         #expect(script.leader == NodeID(2))
-        script.step(NodeID(2), .message(from: NodeID(1), header, .wishToLead))
+        script.step(NodeID(2), .message(from: NodeID(1), header, .leadershipRequest))
         script.settle()
         #expect(script.leader == NodeID(1))
     }
@@ -255,7 +255,7 @@ import Testing
     /// remembers.
     @Test(arguments: [0, 512]) func aResponseToAnEarlierQueryForAKeyIsIgnored(recentChanges: Int) {
         func isKnown(_ parcel: Script.Parcel) -> Bool {
-            if parcel.from == NodeID(2), case .known = parcel.outgoing.message { true } else { false }
+            if parcel.from == NodeID(2), case .queryResult = parcel.outgoing.message { true } else { false }
         }
         var settings = MachineSettings()
         settings.recentChanges = recentChanges

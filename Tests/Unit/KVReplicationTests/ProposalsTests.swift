@@ -17,10 +17,10 @@ extension Electorate {
             let record = Record(key: key, version: Version(ballot: .zero, sequence: sequence), value: [1])
             proposals.append(
                 .init(
-                    key: key, record: record, acks: 0, operation: 100 + sequence, number: nil, bytes: 1,
+                    key: key, record: record, acks: 0, operation: 100 + sequence, counterValue: nil, bytes: 1,
                     transactionRole: part,
                     sentAt: 0))
-            if part != .held { proposals.markInFlight(key, sequence) }
+            if part != .withheld { proposals.markInFlight(key, sequence) }
         }
     }
 
@@ -80,7 +80,7 @@ extension Electorate {
 
     @Test mutating func aHeldWriteDoesNotSupersedeASentWrite() {
         propose(x)
-        propose(x, part: .held)
+        propose(x, part: .withheld)
         #expect(proposals.lastSequenceByKey == [x: 1])
         proposals.release(2, now: 5)
         #expect(proposals.lastSequenceByKey == [x: 2])

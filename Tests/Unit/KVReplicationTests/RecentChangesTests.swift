@@ -12,7 +12,7 @@ import Testing
             return (key, Version(ballot: .zero, sequence: UInt64(number)))
         }
         let restarted = (1...100).map(change).map { RecentVersions.Entry(key: $0.key, version: $0.version) }
-        var (recent, random) = (RecentChanges(capacity: capacity, last: restarted), SplitMix64(seed: 1))
+        var (recent, random) = (RecentChanges(capacity: capacity, lastChanges: restarted), SplitMix64(seed: 1))
         for number in 101...500 {
             recent.record(change(number).key, from: nil, to: change(number).version)
             if random.below(150) == 0 { recent.setMark(.zero, digest: PartitionDigest()) }

@@ -111,7 +111,7 @@ import Testing
         var confirmations: [Script.Parcel] = []
         script.loses = { parcel in
             // The leader stays, although another one is preferred.
-            if case .wishToLead = parcel.outgoing.message { return true }
+            if case .leadershipRequest = parcel.outgoing.message { return true }
             guard case .copiedAll = parcel.outgoing.message else { return false }
             confirmations.append(parcel)
             return true
@@ -123,7 +123,7 @@ import Testing
         #expect(script.record(x, on: 3)?.value == Array("old".utf8) && !confirmations.isEmpty)
         script.loses = { parcel in
             switch parcel.outgoing.message {
-            case .accept, .copy, .copyAll, .copiedAll, .wishToLead: true
+            case .accept, .copy, .copyAll, .copiedAll, .leadershipRequest: true
             default: false
             }
         }

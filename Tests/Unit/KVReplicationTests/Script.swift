@@ -65,7 +65,7 @@ final class Script {
         let isStuck = stuckDisks.contains(node)
         if !isStuck { turn.store.syncAll() }
         stores[node] = turn.store
-        for outgoing in output.now { bag.append(Parcel(from: node, outgoing: outgoing)) }
+        for outgoing in output.immediate { bag.append(Parcel(from: node, outgoing: outgoing)) }
         if isStuck {
             held[node, default: []] += output.afterPersist
         } else {

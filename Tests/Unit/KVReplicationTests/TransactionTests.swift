@@ -198,7 +198,7 @@ import Testing
 
     @Test func `the change log never splits a transaction across two responses`() {
         let ballot = Ballot(counter: 3, node: NodeID(1))
-        var log = ChangeLog(ballot: ballot, nextSequence: 1, proposed: 0, now: 0)
+        var log = ChangeLog(ballot: ballot, nextSequence: 1, lastProposedSequence: 0, now: 0)
         for sequence in 1...8 as ClosedRange<UInt64> {
             let first: UInt64? = (2...4).contains(sequence) ? 2 : (5...6).contains(sequence) ? 5 : nil
             let record = Record(key: x, version: Version(ballot: ballot, sequence: sequence), value: [1])

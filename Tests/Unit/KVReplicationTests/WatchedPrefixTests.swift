@@ -53,7 +53,7 @@ import Testing
     }
 
     @Test func watchedPrefixesAreLimitedInNumberAndEvictedWhenIdle() {
-        var log = ChangeLog(ballot: .zero, nextSequence: 1, proposed: 0, now: 0)
+        var log = ChangeLog(ballot: .zero, nextSequence: 1, lastProposedSequence: 0, now: 0)
         for number in 0..<WatchedPrefixes.maximumPrefixes { log.recordWatchRequest(Array("\(number)".utf8), now: 0) }
         log.recordWatchRequest(Self.prefix, now: 0)
         #expect(log.droppedChanges(of: Self.prefix, after: log.startVersion) == nil)
@@ -64,7 +64,7 @@ import Testing
     /// The log also recovers older changes, which it then drops a second time.
     @Test(arguments: 1...5 as ClosedRange<UInt64>) func droppedChangesAreReturnedCompletelyOrNotAtAll(seed: UInt64) {
         var random = KVSimulator.Random(seed: seed)
-        var log = ChangeLog(ballot: .zero, nextSequence: 1, proposed: 0, now: 0)
+        var log = ChangeLog(ballot: .zero, nextSequence: 1, lastProposedSequence: 0, now: 0)
         var (all, responses, losses) = ([ChosenChange](), 0, 0)
         for sequence in 1...3_000 as ClosedRange<UInt64> {
             let key = Key(unchecked: [random.pick([1, 2, 3, 3, 3]), random.pick([1, 2])])

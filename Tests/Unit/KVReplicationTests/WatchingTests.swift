@@ -20,7 +20,7 @@ import Testing
     }
 
     @Test func nothingIsReportedUntilAllInFlightWritesAreChosen() {
-        var log = ChangeLog(ballot: Self.ballot, nextSequence: 4, proposed: 6, now: 0)
+        var log = ChangeLog(ballot: Self.ballot, nextSequence: 4, lastProposedSequence: 6, now: 0)
         for sequence in 4...6 as ClosedRange<UInt64> {
             #expect(log.awaitsEarlierProposals)
             log.appendChosen(Self.change(sequence))
@@ -35,7 +35,7 @@ import Testing
     /// the older one that all other members have. That must not be reported to watchers.
     @Test func anOlderRecordThatReplacesACorruptOneIsFlaggedAsAVersionDecrease() throws {
         let key = try Key("k")
-        var recent = RecentChanges(capacity: 8, newest: .zero)
+        var recent = RecentChanges(capacity: 8, highestVersion: .zero)
         recent.record(key, from: nil, to: Self.version(1))
         recent.record(key, from: Self.version(1), to: Self.version(5))
         #expect(recent.changedKeys(after: Self.version(2)).map(\.hasDecreased) == [false])
@@ -49,7 +49,7 @@ import Testing
     }
 
     @Test func aPageReportsWhetherMoreChangesFollow() {
-        var log = ChangeLog(ballot: Self.ballot, nextSequence: 1, proposed: 0, now: 0)
+        var log = ChangeLog(ballot: Self.ballot, nextSequence: 1, lastProposedSequence: 0, now: 0)
         for sequence in 1...5 as ClosedRange<UInt64> { log.appendChosen(Self.change(sequence)) }
         let page = log.changes(after: Self.version(1), limit: 2)
         #expect(page.changes.map(\.record.version.sequence) == [2, 3] && !page.areAll)
@@ -59,7 +59,7 @@ import Testing
     }
 
     @Test(arguments: [1, 4_000]) func theLogIsBoundedAndTracksItsFloor(bytes: Int) {
-        var log = ChangeLog(ballot: Self.ballot, nextSequence: 1, proposed: 0, now: 0)
+        var log = ChangeLog(ballot: Self.ballot, nextSequence: 1, lastProposedSequence: 0, now: 0)
         for sequence in 1...5_000 as ClosedRange<UInt64> { log.appendChosen(Self.change(sequence, bytes: bytes)) }
         let kept = log.changes(after: log.startVersion, limit: .max).changes
         #expect(kept.count <= ChangeLog.maximumEntries && kept.count * bytes <= ChangeLog.maximumBytes)
@@ -69,7 +69,7 @@ import Testing
     }
 
     @Test func anOversizedValueIsKeptWhileItIsTheNewest() {
-        var log = ChangeLog(ballot: Self.ballot, nextSequence: 1, proposed: 0, now: 0)
+        var log = ChangeLog(ballot: Self.ballot, nextSequence: 1, lastProposedSequence: 0, now: 0)
         log.appendChosen(Self.change(1, bytes: 2 * ChangeLog.maximumBytes))
         #expect(log.changes(after: .zero, limit: 9).changes.count == 1)
         log.appendChosen(Self.change(2))
@@ -77,7 +77,7 @@ import Testing
     }
 
     @Test func recentChangesTrackTheVersionAfterWhichTheyAreComplete() {
-        var recent = RecentChanges(capacity: 4, newest: Self.version(.max))
+        var recent = RecentChanges(capacity: 4, highestVersion: Self.version(.max))
         #expect(recent.completeAfter == Self.version(.max))
         let next = Ballot(counter: 4, node: NodeID(2))
         let key = { (number: UInt64) in Key(unchecked: Array("key\(number)".utf8)) }
@@ -98,7 +98,7 @@ import Testing
 
     /// This node cannot report changes that were chosen and forgotten before it joined.
     @Test func afterAWipeChangesAreCompleteFromTheNextBallot() {
-        var recent = RecentChanges(capacity: 4, newest: Self.version(.max))
+        var recent = RecentChanges(capacity: 4, highestVersion: Self.version(.max))
         recent.wipe()
         #expect(recent.completeAfter == nil)
         let next = Ballot(counter: 4, node: NodeID(2))
@@ -110,7 +110,7 @@ import Testing
     /// A later leader's write may have replaced the previous leader's last change, which then left no gap.
     @Test func changesCanBeKnownCompleteForOneLeaderButNotAcrossTwo() {
         let (next, last) = (Ballot(counter: 4, node: NodeID(2)), Ballot(counter: 5, node: NodeID(1)))
-        var recent = RecentChanges(capacity: 8, newest: Self.version(0))
+        var recent = RecentChanges(capacity: 8, highestVersion: Self.version(0))
         recent.record(x, from: nil, to: Self.version(1))
         #expect(recent.hasAllChanges(after: Self.version(0), under: next))
         recent.record(x, from: Self.version(1), to: Self.version(1, of: next))
@@ -122,7 +122,7 @@ import Testing
     /// change.
     @Test func changesAreIncompleteUntilAKnownChangeIsStoredLocally() {
         let next = Ballot(counter: 4, node: NodeID(2))
-        var recent = RecentChanges(capacity: 8, newest: Self.version(0))
+        var recent = RecentChanges(capacity: 8, highestVersion: Self.version(0))
         recent.record(x, from: nil, to: Self.version(1))
         recent.recordMissedVersion(Self.version(2), under: next)
         #expect(!recent.hasAllChanges(after: Self.version(1), under: next))

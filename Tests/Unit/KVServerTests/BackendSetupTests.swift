@@ -64,7 +64,7 @@ import Testing
     /// Opens the directory, completes any change, and closes it after `body`.
     private func run(_ setup: BackendSetup, mayFail: Bool = false, _ body: (BackendChanger) throws -> Void) async throws
     {
-        let previous = try setup.previousBackend()
+        let previous = try setup.backendToConvert()
         let directory = try DataDirectory(
             path: setup.configuration.path, backendType: previous?.type ?? setup.configuration.type)
         defer { directory.release() }
@@ -233,8 +233,8 @@ import Testing
     @Test func `the previous backend is opened with the options that it had`() async throws {
         let directory = try TestDirectory(in: TestDirectory.buildDirectory)
         try await run(setup(directory.path, "sqlite", options: ["readers": .integer(2)]), fill)
-        #expect(try setup(directory.path, "lmdb").previousBackend()?.options == ["readers": .integer(2)])
-        #expect(try setup(directory.path, "sqlite").previousBackend() == nil)
+        #expect(try setup(directory.path, "lmdb").backendToConvert()?.options == ["readers": .integer(2)])
+        #expect(try setup(directory.path, "sqlite").backendToConvert() == nil)
         let saved = { try String(contentsOfFile: "\(directory.path)/.kv/backend-options.json", encoding: .utf8) }
         #expect(try saved().contains("readers"))
         try await run(setup(directory.path, "lmdb"), check)
@@ -246,10 +246,10 @@ import Testing
         let directory = try TestDirectory(in: TestDirectory.buildDirectory)
         try await run(setup(directory.path, "sqlite"), fill)
         let others = BackendRegistry.standard.filter { $0.type != "sqlite" }
-        #expect(try setup(directory.path, "lmdb", factories: others).previousBackend() == nil)
-        #expect(try setup(directory.path, "memory").previousBackend() == nil)
+        #expect(try setup(directory.path, "lmdb", factories: others).backendToConvert() == nil)
+        #expect(try setup(directory.path, "memory").backendToConvert() == nil)
         let error = #expect(throws: StorageError.self) {
-            try setup(directory.path, "lmdb", options: ["map_bytes": .string("plenty")]).previousBackend()
+            try setup(directory.path, "lmdb", options: ["map_bytes": .string("plenty")]).backendToConvert()
         }
         #expect(error?.code == .invalid)
     }

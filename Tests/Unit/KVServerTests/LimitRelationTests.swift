@@ -56,12 +56,13 @@ import Testing
     func `the smallest supported volume has space for all reserves`(mebibytes: Int, hasRedis: Bool) throws {
         let nodes = try nodes(redis: hasRedis ? #"[{"listen": "127.0.0.1:6379"}]"# : "[]")
         let (volume, limits) = (UInt64(mebibytes << 20), nodes[1].limits)
-        let journal = Reserves(nodes).journalLengths(volume: volume).lowerBound
+        let journal = Reserves(nodes).journalLengths(volumeBytes: volume).lowerBound
         let ballast =
-            Reserves.ballastFileCount(volume: volume, unit: Reserves.defaultUnitBytes) * Reserves.defaultUnitBytes
+            Reserves.ballastFileCount(volumeBytes: volume, unitBytes: Reserves.defaultUnitBytes)
+            * Reserves.defaultUnitBytes
         let disk = Int(
             Degradation.freeBytesToResumeWrites(
-                reserve: Reserves.diskReserveBytes(configured: limits.diskReserveBytes, volume: volume)))
+                reserve: Reserves.diskReserveBytes(configured: limits.diskReserveBytes, volumeBytes: volume)))
         #expect(journal == Reserves(nodes).journalBytes)
         // The reserve is created only while there is space for two.
         #expect(ballast + disk + 2 * limits.journalSegmentBytes + 2 * journal <= Int(volume))
@@ -71,8 +72,10 @@ import Testing
         let standard = DiskReserve.defaultBytes
         let volumes: [UInt64] = [0, 256 << 20, 1 << 30, 1 << 40]
         #expect(
-            volumes.map { Reserves.diskReserveBytes(configured: standard, volume: $0) >> 20 } == [128, 32, 128, 128])
-        #expect(Reserves.diskReserveBytes(configured: 100 << 20, volume: 256 << 20) == 100 << 20)
+            volumes.map { Reserves.diskReserveBytes(configured: standard, volumeBytes: $0) >> 20 } == [
+                128, 32, 128, 128,
+            ])
+        #expect(Reserves.diskReserveBytes(configured: 100 << 20, volumeBytes: 256 << 20) == 100 << 20)
     }
 
     @Test func `the smallest memory budget holds the largest Redis request`() {

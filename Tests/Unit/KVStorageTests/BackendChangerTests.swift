@@ -144,7 +144,8 @@ private final class World: @unchecked Sendable {
             switch try backend.withCopy({ $0.stage }) {
             case .copied: try backend.reopenCopy { stores.open(path) }
             case .verified:
-                let previous = try backend.switchToCopy(nodeNames: { _ in ["note"] }) { () throws(StorageError) in
+                let previous = try backend.switchToCopy(nodeMetadataNames: { _ in ["note"] }) {
+                    () throws(StorageError) in
                     try directory.switchLocation(toBackend: "new")
                 }
                 if previous != nil { return }
@@ -215,7 +216,9 @@ private final class World: @unchecked Sendable {
         try world.changer.backend.apply([.metadata(.node, "note", [1])])
         try world.changer.backend.beginCopy(
             to: FakeBackend(), partitions: World.partitions, limits: LiveCopy.stepLimits)
-        let previous = try world.changer.backend.switchToCopy(nodeNames: { _ in [] }) { Issue.record("it switched") }
+        let previous = try world.changer.backend.switchToCopy(nodeMetadataNames: { _ in [] }) {
+            Issue.record("it switched")
+        }
         #expect(previous == nil)
     }
 

@@ -67,7 +67,7 @@ import Testing
         let before = try content("/old", "old", old, start)
         #expect(before.records.count == 20)
 
-        let marker = "/new/.kv/\(DataDirectory.markerName)"
+        let marker = "/new/.kv/\(DataDirectory.backendMarkerName)"
         let moments = Mutex<[DiskImage]>([])
         let watched = SimulatedDisk(start) { image in
             if image.names[marker] != nil { moments.withLock { $0.append(image) } }
@@ -76,7 +76,7 @@ import Testing
             from: StorageConversion.Place(path: "/old", type: "old") { _ throws(StorageError) in old.open() },
             to: StorageConversion.Place(path: "/new", type: "new") { _ throws(StorageError) in new.open() },
             partitions: Self.partitions, disk: watched, limits: FlushJob.Limits(operations: 6, bytes: 8 << 10)
-        ).run(nodeNames: { _ in ["note"] }, report: { _ in })
+        ).run(nodeMetadataNames: { _ in ["note"] }, report: { _ in })
         #expect(summary.records == 20)
 
         var randomness = Randomness(1)

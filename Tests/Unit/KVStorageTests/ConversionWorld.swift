@@ -121,7 +121,7 @@ final class ConversionWorld {
         try StorageConversion(
             from: place(old.path, "old", oldBackend), to: place(new.path, type, stored ?? newBackend),
             partitions: ConversionWorld.partitions, disk: disk, limits: FlushJob.Limits(operations: 6, bytes: 8 << 10)
-        ).run(nodeNames: { _ in ["note", "absent"] }, report: { _ in })
+        ).run(nodeMetadataNames: { _ in ["note", "absent"] }, report: { _ in })
     }
 
     /// The names of everything below a directory, so that a test can check that nothing was touched.

@@ -51,7 +51,7 @@ import Testing
         ]
         var (isLow, isLowAfterDeletes): ([Bool], [Bool]) = ([], [])
         for step in steps {
-            degradation.updateFreeSpace(step.free, reserve: 100, stored: step.stored)
+            degradation.updateFreeSpace(step.free, reserve: 100, storedBytes: step.stored)
             isLow.append(degradation.isDiskLow(isBallastShort: false))
             isLowAfterDeletes.append(degradation.isLowAfterDeletes)
         }

@@ -18,7 +18,7 @@ import Testing
         var schedule = FlushSchedule(flushDelayMilliseconds: 50)
         #expect(first(from: 7_000, &schedule) { $0.isFlushDue } == 7_050)
         schedule.tick(nowMilliseconds: 8_000, appended: 0)
-        schedule.noteFirstChange(after: 0)
+        schedule.recordFirstChange(after: 0)
         #expect(first(from: 8_000, &schedule) { $0.isFlushDue } == 8_050)
     }
 
@@ -44,7 +44,7 @@ import Testing
     ) {
         var schedule = FlushSchedule(flushDelayMilliseconds: 50)
         schedule.tick(nowMilliseconds: 1_000, appended: 70_000)
-        schedule.noteFirstChange(after: 70_000)
+        schedule.recordFirstChange(after: 70_000)
         let start = (1_000..<10_000 as Range<UInt64>).first { now in
             schedule.tick(
                 nowMilliseconds: now, appended: 70_001 + UInt64(Double(min(now, end) - 1_000) * perMillisecond))

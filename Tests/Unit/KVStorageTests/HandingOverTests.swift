@@ -39,7 +39,7 @@ import Testing
         _ = try StorageConversion(
             from: world.place(world.old.path, "old", world.oldBackend), to: target,
             partitions: ConversionWorld.partitions
-        ).run(nodeNames: { _ in ["note"] }, report: { _ in })
+        ).run(nodeMetadataNames: { _ in ["note"] }, report: { _ in })
     }
 
     @Test func `if the target backend fails to open, another backend can use the directory`() throws {
@@ -90,7 +90,7 @@ import Testing
             do { try world.convert(disk: disk) } catch { #expect(disk.hasFailed, "\(error)") }
             wasWhole = !disk.hasFailed
             let isGivenUp = world.has(DataDirectory.convertedFileName, in: world.old.path)
-            let isTaken = world.has(DataDirectory.markerName, in: world.new.path)
+            let isTaken = world.has(DataDirectory.backendMarkerName, in: world.new.path)
             #expect(opens(world.old.path, "old") == !isGivenUp, "after \(calls) calls")
             if world.has(DataDirectory.convertingFileName, in: world.new.path) {
                 #expect(opens(world.new.path, "new") == isTaken, "after \(calls) calls")

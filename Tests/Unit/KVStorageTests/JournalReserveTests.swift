@@ -201,9 +201,9 @@ import Testing
         let lengths = Self.length...4 * Self.length
         var reserve = try JournalReserve(files.journal, lengths: lengths)
         try reserve.create()
-        reserve.growIfNeeded(forFrameLength: Self.length / 2)
+        reserve.raiseTargetLength(forFrameLength: Self.length / 2)
         #expect(!reserve.needsFile)
-        reserve.growIfNeeded(forFrameLength: Self.length / 2 + 1)
+        reserve.raiseTargetLength(forFrameLength: Self.length / 2 + 1)
         #expect(reserve.needsFile && reserve.exists && reserve.length == Self.length)
         try reserve.create()
         #expect(try reserves() == ["reserve"] && files.journal.open("reserve").length == lengths.upperBound)

@@ -37,7 +37,7 @@ import Testing
         isFlushing: @escaping @Sendable () -> Bool = { false }
     ) -> Scrubber {
         Scrubber(
-            other ?? backend, partitions: 4, first: first, seed: StorageFixture.seed,
+            other ?? backend, partitions: 4, firstPartition: first, seed: StorageFixture.seed,
             limits: Scrubber.Limits(bytesPerSecond: rate, passIntervalMilliseconds: pass), isFlushing: isFlushing
         ) { [reports] in reports.append($0) }
     }

@@ -50,7 +50,7 @@ import Testing
         let into = world.place(world.new.path, "new", world.newBackend)
         for (from, to) in [(place, into), (world.place(world.old.path, "old", world.oldBackend), place)] {
             let conversion = StorageConversion(from: from, to: to, partitions: ConversionWorld.partitions)
-            #expect(code { _ = try conversion.run(nodeNames: { _ in [] }, report: { _ in }) } == .foreign)
+            #expect(code { _ = try conversion.run(nodeMetadataNames: { _ in [] }, report: { _ in }) } == .foreign)
         }
         #expect(try files.subpathsOfDirectory(atPath: path).sorted() == before)
         #expect(opens(world.old.path, "old"))

@@ -40,7 +40,7 @@ final class Site: Sendable {
             name: name, backend: backend ?? .lmdb(path), policy: .standard, members: members ?? [member(name)],
             settings: settings.merging(defaults) { given, _ in given })
         return try StoreNode(
-            description, hasNoPredecessor: true,
+            description, hasNoEarlierCluster: true,
             logger: Logger(label: "test") { _ in LogRecorder.Handler(recorder: log) })
     }
 }

@@ -22,7 +22,7 @@ import Testing
         var body: [UInt8] = [1, 0, 0, 0]
         for number in [1, 6, 8, 9] as [UInt8] { body += [number, 0, 0, 0, 0, 0, 0, 0] }
         let layouts: [(JournalMessage, [UInt8])] = [
-            (.query, [86]), (.remembered(nil), [87, 0]), (.remembered(mark), [87, 1] + body),
+            (.query, [86]), (.lastKnownMark(nil), [87, 0]), (.lastKnownMark(mark), [87, 1] + body),
             (.reached(mark), [88] + body),
         ]
         for (message, bytes) in layouts {
@@ -48,7 +48,7 @@ import Testing
             _ = try await restored.network.start()
             await restored.log.rejected("rolled back")
             let received = journal(await restored.log.messages(0, from: 2).joined())
-            let expected = level == 8 ? JournalMessage.remembered(mark) : nil
+            let expected = level == 8 ? JournalMessage.lastKnownMark(mark) : nil
             #expect(received.first == expected)
             await restored.network.shutdown()
             await witness.network.shutdown()

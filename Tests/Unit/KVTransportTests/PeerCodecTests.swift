@@ -127,12 +127,12 @@ import Testing
         var record = Record(key: key, version: .zero, value: [1, 2, 3])
         record.value = [1, 2, 4]
         let messages: [Message] = [
-            .accept(key, record), .confirm(round: 1), .copy(key, record), .known(round: 1, key, record),
-            .known(round: 2, key, nil),
+            .accept(key, record), .confirm(round: 1), .copy(key, record), .queryResult(round: 1, key, record),
+            .queryResult(round: 2, key, nil),
         ]
         let decoded = try decode(content(frames(messages.map { .machine(PartitionID(1), header, $0) })[0]))
         #expect(decoded.corrupt == 3)
-        let expected: [Message] = [.confirm(round: 1), .known(round: 2, key, nil)]
+        let expected: [Message] = [.confirm(round: 1), .queryResult(round: 2, key, nil)]
         #expect(
             decoded.messages.map(Compared.init)
                 == expected.map { Compared(message: .machine(PartitionID(1), header, $0)) })

@@ -158,12 +158,12 @@ import Testing
     @Test func `a silent peer is reported and its connections are closed`() async throws {
         try await withGroup { group in
             var settings = PeerNetworkSettings()
-            settings.silence = .milliseconds(200)
+            settings.readTimeout = .milliseconds(200)
             settings.ping = .milliseconds(40)
             // This node is slow to send anything, so its pings come too late for its peer.
             var slow = PeerNetworkSettings()
             slow.ping = .seconds(60)
-            slow.silence = .seconds(60)
+            slow.readTimeout = .seconds(60)
             let first = TestNode(1, settings: settings, group: group)
             let second = TestNode(2, settings: slow, group: group)
             _ = try await connect(first, second)
@@ -177,7 +177,7 @@ import Testing
     @Test func `pings keep an idle connection open`() async throws {
         try await withGroup { group in
             var settings = PeerNetworkSettings()
-            settings.silence = .milliseconds(400)
+            settings.readTimeout = .milliseconds(400)
             settings.ping = .milliseconds(50)
             let first = TestNode(1, settings: settings, group: group)
             let second = TestNode(2, settings: settings, group: group)
@@ -240,7 +240,7 @@ import Testing
         try await withGroup { group in
             var settings = PeerNetworkSettings()
             settings.maximumUnidentified = 2
-            settings.silence = .seconds(30)
+            settings.readTimeout = .seconds(30)
             let node = TestNode(2, settings: settings, group: group)
             let port = try await node.network.start()
             let silent = [

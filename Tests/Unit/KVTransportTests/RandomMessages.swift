@@ -20,7 +20,7 @@ struct RandomMessages {
     private mutating func watchCases() -> [PeerMessage] {
         let key = key()
         let change = ChosenChange(key: key, record: record(key), transaction: flag() ? version() : nil)
-        let history = ChangeHistory(floor: version(), changes: [change], ends: [version(), version()])
+        let history = ChangeHistory(floor: version(), changes: [change], lastVersions: [version(), version()])
         return [
             .machine(partition(), header(), .predecessor(ballot(), flag() ? history : nil)),
             .request(id: word(), .saveCursor(checkpoint: word(), bytes(50))),
@@ -95,7 +95,7 @@ struct RandomMessages {
         case 8: return .confirm(round: word())
         case 9: return .confirmed(round: word())
         case 10: return .query(round: word(), key)
-        case 11: return .known(round: word(), key, flag() ? record(key) : nil)
+        case 11: return .queryResult(round: word(), key, flag() ? record(key) : nil)
         case 12: return .digest(round: word())
         case 13: return .digested(round: word(), digest())
         case 14: return .walk(round: word(), buckets: word(), after: flag() ? key : nil)
@@ -105,13 +105,13 @@ struct RandomMessages {
         case 16: return .tombstone(key, version())
         case 17: return .tombstoneHeld(key, version(), holds: flag())
         case 18: return .purge(key, version())
-        case 19: return .wishToLead
+        case 19: return .leadershipRequest
         case 20: return .handOver
         case 21: return .resigned
         case 22: return .install(membership())
         case 23:
             let keys = (0..<number(below: 20)).map { _ in self.key() }
-            return .recentVersions(round: word(), buckets: word(), asPromised: flag(), keys: keys)
+            return .recentVersions(round: word(), buckets: word(), asOfPromise: flag(), keys: keys)
         case 24:
             let entries = (0..<number(below: 20)).map { _ in
                 RecentVersions.Entry(key: self.key(), version: flag() ? version() : nil)
@@ -221,7 +221,7 @@ struct RandomMessages {
         switch index {
         case 0: return .outcome(.value(record(key)))
         case 1: return .outcome(.absent)
-        case 2: return .outcome(.passed)
+        case 2: return .outcome(.barrierPassed)
         case 3:
             return .outcome(
                 .written(

@@ -14,7 +14,7 @@ extension ConformanceSuite {
                 try store.expectEqual(store.read(Key("k")), record, "the record after reopening")
             }
         },
-        ConformanceCase("a large batch and the largest scan of a node are complete", body: checkLargeLoad),
+        ConformanceCase("a large batch and the largest scan of a node are complete", body: checkLargestScan),
         ConformanceCase("the largest batch of a node is complete", body: checkLargestBatch),
     ]
 
@@ -101,7 +101,7 @@ extension ConformanceSuite {
             totalBytes: BackendRequestLimits.batchBytes * (store.suite.isLong ? sizeFactor : 1))
     }
 
-    private static func checkLargeLoad(_ store: ConformanceStore) throws {
+    private static func checkLargestScan(_ store: ConformanceStore) throws {
         let keys: [Key] = try writeBatch(
             store, recordCount: BackendRequestLimits.batchOperations, totalBytes: BackendRequestLimits.batchOperations)
         let partition: PartitionID = keys[0].partition

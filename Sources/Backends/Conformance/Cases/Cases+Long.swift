@@ -1,6 +1,7 @@
 import KVProtocols
 
 extension ConformanceSuite {
+    /// The cases that take minutes. `needs: .time` skips them unless the suite's `isLong` is set.
     static let longCases: [ConformanceCase] = [
         ConformanceCase("a store with a million keys opens again with all of them", needs: .time) { store in
             let clock = ContinuousClock()

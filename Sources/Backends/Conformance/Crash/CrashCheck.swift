@@ -38,7 +38,7 @@ struct CrashCheck {
             let isAtomic = backend.capabilities.atomicBatches
             try compare(
                 found, requiredState(at: state.moment), isAtomic: isAtomic,
-                hasOutOfOrderLoss: !state.lostOutOfOrder.isEmpty
+                hasOutOfOrderLoss: !state.lostEntryChanges.isEmpty
             )
             try checkNextBatch(&backend, context, from: found)
         } catch let failure as ConformanceFailure {
@@ -146,14 +146,15 @@ struct CrashCheck {
             ? model.entryChangeEvents[state.entryChangeCount] : Int.max
         for event in max(0, state.moment - 14)..<state.moment {
             var annotation = ""
-            if state.lostEvents.contains(event) || state.lostOutOfOrder.contains(event) { annotation = "  << lost" }
+            if state.lostEvents.contains(event) || state.lostEntryChanges.contains(event) { annotation = "  << lost" }
             if let tear = state.tornWrites[event] { annotation = "  << only its \(tear)" }
             if event >= firstLostEntryChange, !model.trace.events[event].directories.isEmpty {
                 annotation = "  << lost"
             }
             lines.append("    \(event) \(model.trace.describe(event))\(annotation)")
         }
-        let earlierLostEvents = state.lostEvents.union(state.lostOutOfOrder).filter { $0 < state.moment - 14 }.sorted()
+        let earlierLostEvents = state.lostEvents.union(state.lostEntryChanges).filter { $0 < state.moment - 14 }
+            .sorted()
             .prefix(5)
         if !earlierLostEvents.isEmpty {
             lines.append("    also lost: \(earlierLostEvents.map(model.trace.describe).joined(separator: "; "))")

@@ -64,7 +64,7 @@ struct CrashModel {
 
     /// The possible numbers of surviving directory entry changes: at least the durable changes, and at most all changes
     /// so far.
-    func entryChangeCounts(at moment: Int) -> ClosedRange<Int> {
+    func possibleEntryChangeCounts(at moment: Int) -> ClosedRange<Int> {
         var low = 0
         var high = entryChangeEvents.count
         while low < high {
@@ -93,15 +93,15 @@ struct CrashModel {
 
     /// The paths of the directories and files in the store's directory after the first `count` directory entry changes,
     /// in an order in which they can be created.
-    /// - Parameter lostOutOfOrder: the changes among the first `count` that are lost.
+    /// - Parameter lostEntryChanges: the changes among the first `count` that are lost.
     func tree(
-        afterEntryChanges count: Int, without lostOutOfOrder: Set<Int> = []
+        afterEntryChanges count: Int, without lostEntryChanges: Set<Int> = []
     ) -> (directories: [String], files: [(path: String, file: DiskObjectID)]) {
         var entries: [DiskObjectID: [String: DiskObjectID]] = [0: [:]]
         // The entries as the process saw them, including those that never reached the disk.
         var visibleEntries = entries
         for index in entryChangeEvents[..<count] {
-            let survives = !lostOutOfOrder.contains(index)
+            let survives = !lostEntryChanges.contains(index)
             switch trace.events[index] {
             case .create(let directory, let name, let object, let isDirectory):
                 if isDirectory { (entries[object], visibleEntries[object]) = ([:], [:]) }
@@ -163,7 +163,7 @@ struct CrashState {
     /// The event indexes of the directory entry changes, among the first `entryChangeCount`, that are lost nevertheless
     /// because their directory was not synced. Some file systems preserve the order of entry changes only within a
     /// directory.
-    var lostOutOfOrder: Set<Int> = []
+    var lostEntryChanges: Set<Int> = []
     /// The indexes of the unsynced changes to files that are lost.
     var lostEvents: Set<Int> = []
     /// The surviving part of each torn write, by the index of its event.

@@ -39,7 +39,7 @@ struct CrashPlan {
     /// Returns the states to check, likely states first.
     mutating func states() -> [CrashState] {
         for moment in moments {
-            for entryChangeCount in sampleCounts(model.entryChangeCounts(at: moment)) {
+            for entryChangeCount in sampleCounts(model.possibleEntryChangeCounts(at: moment)) {
                 addStates(moment, entryChangeCount)
             }
         }
@@ -83,7 +83,7 @@ struct CrashPlan {
         for directoryChanges in model.unsyncedEntryChanges(entryChangeCount, at: moment)
         where directoryChanges.contains(where: { $0 < killEvent }) {
             var state = lossless
-            state.lostOutOfOrder = directoryChanges
+            state.lostEntryChanges = directoryChanges
             addIfNew(state, signature, isLikely: true)
         }
         guard !unsynced.isEmpty else { return }
@@ -138,7 +138,7 @@ struct CrashPlan {
     private mutating func addIfNew(_ state: CrashState, _ signature: UInt64, isLikely: Bool) {
         var signature = signature
         for event in state.lostEvents { signature ^= hash(UInt64(event), 3) }
-        for event in state.lostOutOfOrder { signature ^= hash(UInt64(event), 7) }
+        for event in state.lostEntryChanges { signature ^= hash(UInt64(event), 7) }
         for (event, tear) in state.tornWrites {
             let kind: UInt64 =
                 switch tear {

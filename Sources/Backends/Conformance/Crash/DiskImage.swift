@@ -8,7 +8,7 @@ struct DiskImage {
     /// Writes the files and directories of `state`.
     /// - Parameter directory: an existing, empty directory.
     func write(_ state: CrashState, to directory: String) throws {
-        let tree = model.tree(afterEntryChanges: state.entryChangeCount, without: state.lostOutOfOrder)
+        let tree = model.tree(afterEntryChanges: state.entryChangeCount, without: state.lostEntryChanges)
         for path in tree.directories where mkdir("\(directory)/\(path)", 0o700) != 0 {
             throw DiskImage.failure("a directory", path)
         }

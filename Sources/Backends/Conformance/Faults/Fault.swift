@@ -125,7 +125,7 @@ final class FaultObserver: TraceObserver {
         // Once the backend's operation has failed or succeeded, the disk has space again.
         if isDiskFull, case .mark(let mark)? = newEvents.last {
             switch mark {
-            case .rejected, .acknowledged, .opened, .closed, .read: isDiskFull = false
+            case .rejected, .acknowledged, .opened, .closed, .finishedReading: isDiskFull = false
             default: break
             }
         }
@@ -156,7 +156,7 @@ final class FaultObserver: TraceObserver {
             directoryEntry = recorder.directoryEntry(call, path: 0)
         case .openat, .openat2, .renameat, .renameat2, .mkdirat, .linkat, .unlinkat:
             directoryEntry = recorder.directoryEntry(call, path: 1, from: 0)
-        default: return recorder.object(call, 0).flatMap { recorder.trace.paths[$0] }.map { " \($0)" } ?? ""
+        default: return recorder.objectOfDescriptor(call, 0).flatMap { recorder.trace.paths[$0] }.map { " \($0)" } ?? ""
         }
         guard let directoryEntry else { return "" }
         return " \(recorder.path(directoryEntry.directory, directoryEntry.name))"
@@ -168,9 +168,9 @@ final class FaultObserver: TraceObserver {
         switch (kind, call.kind) {
         case (.full, .write), (.full, .pwrite), (.full, .writev), (.full, .pwritev), (.full, .pwritev2),
             (.full, .fsetxattr), (.full, .fallocate), (.cutShort, .write), (.cutShort, .pwrite):
-            return recorder.object(call, 0) != nil && call.descriptor(0) != WorkerProcess.markDescriptor
+            return recorder.objectOfDescriptor(call, 0) != nil && call.int32(0) != WorkerProcess.markDescriptor
         case (.full, .ftruncate):
-            return recorder.object(call, 0) != nil && call.integer(1) > 0
+            return recorder.objectOfDescriptor(call, 0) != nil && call.integer(1) > 0
         case (.full, .open), (.full, .openat), (.full, .creat): return isCreation(call)
         case (.full, .mkdir), (.full, .rename), (.full, .link), (.full, .setxattr):
             return recorder.isInStoreDirectory(call, path: 0)
@@ -180,7 +180,7 @@ final class FaultObserver: TraceObserver {
         case (.failedSync, let name) where name != .sync: return recorder.classifySync(call) != nil
         case (.failedRead, .read), (.failedRead, .pread), (.failedRead, .readv), (.failedRead, .preadv),
             (.failedRead, .getdents):
-            return recorder.object(call, 0) != nil
+            return recorder.objectOfDescriptor(call, 0) != nil
         case (.failedRemoval, .unlink), (.failedRemoval, .rmdir): return recorder.isInStoreDirectory(call, path: 0)
         case (.failedRemoval, .unlinkat): return recorder.isInStoreDirectory(call, path: 1, from: 0)
         case (.descriptors, .open), (.descriptors, .creat): return recorder.isInStoreDirectory(call, path: 0)
@@ -192,7 +192,7 @@ final class FaultObserver: TraceObserver {
 
     private func isCreation(_ call: SystemCall) -> Bool {
         let hasDirectoryArgument = call.kind == .openat
-        let flags = call.kind == .creat ? O_CREAT : call.descriptor(hasDirectoryArgument ? 2 : 1)
+        let flags = call.kind == .creat ? O_CREAT : call.int32(hasDirectoryArgument ? 2 : 1)
         guard flags & O_CREAT != 0,
             let directoryEntry = recorder.directoryEntry(
                 call, path: hasDirectoryArgument ? 1 : 0, from: hasDirectoryArgument ? 0 : nil)

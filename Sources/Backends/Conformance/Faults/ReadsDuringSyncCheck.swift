@@ -23,7 +23,8 @@ final class SyncPausingObserver: TraceObserver {
         if !isHolding { hasReadRoundStarted = false }
         isHolding = true
         pausedSyncCount += 1
-        lastPausedSync = "\(call.kind) \(recorder.object(call, 0).flatMap { recorder.trace.paths[$0] } ?? "")"
+        lastPausedSync =
+            "\(call.kind) \(recorder.objectOfDescriptor(call, 0).flatMap { recorder.trace.paths[$0] } ?? "")"
         return .hold
     }
 
@@ -33,7 +34,7 @@ final class SyncPausingObserver: TraceObserver {
         case .begin: isApplying = true
         case .acknowledged: isApplying = false
         case .reading: hasReadRoundStarted = true
-        case .read where hasReadRoundStarted: isHolding = false
+        case .finishedReading where hasReadRoundStarted: isHolding = false
         case .failed:
             hasFailed = true
             isHolding = false
@@ -56,9 +57,9 @@ struct ReadsDuringSyncCheck {
         let scratch = try ScratchDirectory(in: suite.temporaryFolder)
         let directory = try scratch.makeEmptySubdirectory("store")
         let observer = SyncPausingObserver(try suite.makeRecorder(for: directory))
-        let (marks, end, errorOutput) = try TracedRun.runUnchecked(
+        let (marks, termination, errorOutput) = try TracedRun.runUnchecked(
             suite.worker, suite.job(.readers, in: directory), scratch: "\(scratch.path)/worker", observer)
-        guard !observer.isHolding || !end.timedOut else {
+        guard !observer.isHolding || !termination.timedOut else {
             throw ConformanceFailure(
                 Mistake.readsWait.explaining(
                     """
@@ -67,7 +68,7 @@ struct ReadsDuringSyncCheck {
                     the case)
                     """))
         }
-        _ = try WorkerOutcome.check(marks, end, errorOutput)
+        _ = try WorkerOutcome.check(marks, termination, errorOutput)
         guard observer.pausedSyncCount > 0 else { throw ConformanceSkip("no sync of a batch was seen") }
     }
 }

@@ -29,19 +29,19 @@ extension DiskRecorder {
 
     private func recordWrite(_ call: SystemCall, _ count: Int) {
         let tracee = Tracee(thread: call.thread)
-        let isMark = call.kind == .write && call.descriptor(0) == WorkerProcess.markDescriptor
+        let isMark = call.kind == .write && call.int32(0) == WorkerProcess.markDescriptor
         if isMark {
             let text = String(decoding: tracee.bytes(at: call.arguments[1], count: count), as: UTF8.self)
             if let mark = ProgressMark(text.prefix { $0 != "\n" }) { append(.mark(mark)) }
             return
         }
-        guard let file = object(call, 0), count > 0 else { return }
+        guard let file = objectOfDescriptor(call, 0), count > 0 else { return }
         let isVectored = call.kind != .write && call.kind != .pwrite
         let bytes =
             isVectored
             ? tracee.readVectors(call.arguments[1], call.integer(2), limit: count)
             : tracee.bytes(at: call.arguments[1], count: count)
-        guard bytes.count == count, let status = tracee.status(of: call.descriptor(0)) else {
+        guard bytes.count == count, let status = tracee.status(of: call.int32(0)) else {
             return recordGap("a write to \(trace.paths[file] ?? "?") could not be read")
         }
         var offset = status.position - count
@@ -65,7 +65,7 @@ extension DiskRecorder {
 
     private func length(of call: SystemCall) -> Int {
         var status = stat()
-        return stat(Tracee(thread: call.thread).path(of: call.descriptor(0)), &status) == 0 ? Int(status.st_size) : 0
+        return stat(Tracee(thread: call.thread).path(of: call.int32(0)), &status) == 0 ? Int(status.st_size) : 0
     }
 
     private func recordLengthChange(_ call: SystemCall) {
@@ -73,7 +73,7 @@ extension DiskRecorder {
             guard let file = existingObject(call, path: 0) else { return }
             return append(.resize(file, length: call.integer(1)))
         }
-        guard let file = object(call, 0) else { return }
+        guard let file = objectOfDescriptor(call, 0) else { return }
         if call.kind == .ftruncate { return append(.resize(file, length: call.integer(1))) }
         // The mode bits are `FALLOC_FL_KEEP_SIZE` (1), `FALLOC_FL_PUNCH_HOLE` (2) and `FALLOC_FL_ZERO_RANGE` (0x10).
         // Other modes move content.
@@ -88,7 +88,7 @@ extension DiskRecorder {
 
     private func recordAttribute(_ call: SystemCall) {
         let isByPath = call.kind == .setxattr || call.kind == .removexattr
-        guard let file = isByPath ? existingObject(call, path: 0) : object(call, 0) else { return }
+        guard let file = isByPath ? existingObject(call, path: 0) : objectOfDescriptor(call, 0) else { return }
         let tracee = Tracee(thread: call.thread)
         let isSet = call.kind == .setxattr || call.kind == .fsetxattr
         append(
@@ -99,7 +99,7 @@ extension DiskRecorder {
 
     private func recordSync(_ call: SystemCall) {
         if call.kind == .sync { return appendSync(.everything, call) }
-        guard let object = object(call, 0) else { return }
+        guard let object = objectOfDescriptor(call, 0) else { return }
         if call.kind == .syncfs { return appendSync(.everything, call) }
         let isDirectory = isDirectory(object)
         appendSync(isDirectory ? .directory(object) : .file(object, attributes: call.kind == .fsync), call)
@@ -110,10 +110,10 @@ extension DiskRecorder {
     func classifySync(_ call: SystemCall) -> Bool? {
         switch call.kind {
         case .sync: return false
-        case .fsync, .fdatasync, .syncfs: return object(call, 0) == nil ? nil : false
+        case .fsync, .fdatasync, .syncfs: return objectOfDescriptor(call, 0) == nil ? nil : false
         case .write, .pwrite, .writev, .pwritev, .pwritev2:
-            guard object(call, 0) != nil,
-                let flags = Tracee(thread: call.thread).status(of: call.descriptor(0))?.flags
+            guard objectOfDescriptor(call, 0) != nil,
+                let flags = Tracee(thread: call.thread).status(of: call.int32(0))?.flags
             else { return nil }
             return isSynchronousWrite(call, flags) ? true : nil
         default: return nil
@@ -127,10 +127,10 @@ extension DiskRecorder {
         let flags: Int32 =
             switch call.kind {
             case .creat: O_CREAT | O_TRUNC | O_WRONLY
-            case .open: call.descriptor(1)
-            case .openat: call.descriptor(2)
+            case .open: call.int32(1)
+            case .openat: call.int32(2)
             default:
-                Int32(truncatingIfNeeded: Tracee(thread: call.thread).number(at: call.arguments[2]))
+                Int32(truncatingIfNeeded: Tracee(thread: call.thread).uint64(at: call.arguments[2]))
             }
         guard flags & (O_CREAT | O_TRUNC | Int32(KV_O_TMPFILE)) != 0,
             let directoryEntry = directoryEntry(
@@ -188,7 +188,7 @@ extension DiskRecorder {
         let tracee = Tracee(thread: call.thread)
         let path = tracee.path(
             tracee.text(at: call.arguments[hasDirectoryArgument ? 1 : 0]),
-            from: hasDirectoryArgument ? call.descriptor(0) : AT_FDCWD)
+            from: hasDirectoryArgument ? call.int32(0) : AT_FDCWD)
         appendCreation(directoryEntry.directory, directoryEntry.name, isDirectory: true, at: path)
     }
 
@@ -198,15 +198,17 @@ extension DiskRecorder {
         switch call.kind {
         case .mmap:
             let isShared = call.integer(3) & 0xF == Int(MAP_SHARED) || call.integer(3) & 0xF == 3
-            guard isShared, call.integer(2) & Int(PROT_WRITE) != 0, let file = object(call, 4) else { return }
+            guard isShared, call.integer(2) & Int(PROT_WRITE) != 0, let file = objectOfDescriptor(call, 4) else {
+                return
+            }
             recordWritableMapping(of: file)
         case .copyFileRange, .splice:
-            if object(call, 2) != nil { recordGap("\(call.kind) cannot be traced") }
+            if objectOfDescriptor(call, 2) != nil { recordGap("\(call.kind) cannot be traced") }
         case .sendfile:
-            if object(call, 0) != nil { recordGap("sendfile cannot be traced") }
+            if objectOfDescriptor(call, 0) != nil { recordGap("sendfile cannot be traced") }
         case .ioctl:
             let request = call.arguments[1] & 0xFFFF_FFFF
-            if request == UInt64(KV_FICLONE) || request == UInt64(KV_FICLONERANGE), object(call, 0) != nil {
+            if request == UInt64(KV_FICLONE) || request == UInt64(KV_FICLONERANGE), objectOfDescriptor(call, 0) != nil {
                 recordGap("block sharing between files (reflink) cannot be traced")
             }
         case .ioUringSetup: recordGap("io_uring writes cannot be traced")

@@ -45,8 +45,8 @@ final class DiskRecorder: TraceObserver {
 
     /// The file or directory that the call's descriptor argument at `index` refers to; `nil` unless it is in the
     /// store's directory.
-    func object(_ call: SystemCall, _ index: Int) -> DiskObjectID? {
-        DiskRecorder.inodeID(Tracee(thread: call.thread).path(of: call.descriptor(index))).flatMap {
+    func objectOfDescriptor(_ call: SystemCall, _ index: Int) -> DiskObjectID? {
+        DiskRecorder.inodeID(Tracee(thread: call.thread).path(of: call.int32(index))).flatMap {
             objectsByInode[$0]
         }
     }
@@ -64,7 +64,7 @@ final class DiskRecorder: TraceObserver {
         let slash = path.lastIndex(of: "/")
         let name = slash.map { String(path[path.index(after: $0)...]) } ?? path
         let parent = slash.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
-        let descriptor = base.map { call.descriptor($0) } ?? AT_FDCWD
+        let descriptor = base.map { call.int32($0) } ?? AT_FDCWD
         guard let identity = DiskRecorder.inodeID(tracee.path(parent, from: descriptor)) else { return nil }
         return objectsByInode[identity].map { ($0, name) }
     }

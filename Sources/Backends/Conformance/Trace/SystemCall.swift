@@ -23,7 +23,7 @@ struct SystemCall {
     let arguments: [UInt64]
 
     /// The argument at `index` as a 32-bit integer, such as a file descriptor or flags.
-    func descriptor(_ index: Int) -> Int32 { Int32(truncatingIfNeeded: arguments[index]) }
+    func int32(_ index: Int) -> Int32 { Int32(truncatingIfNeeded: arguments[index]) }
     func integer(_ index: Int) -> Int { Int(truncatingIfNeeded: arguments[index]) }
 }
 

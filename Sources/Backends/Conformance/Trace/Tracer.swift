@@ -158,7 +158,7 @@ struct Tracee {
         return result
     }
 
-    func number(at address: UInt64) -> UInt64 {
+    func uint64(at address: UInt64) -> UInt64 {
         let found = bytes(at: address, count: 8)
         return found.count == 8 ? found.withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) } : 0
     }

@@ -31,7 +31,7 @@ struct ConcurrentReadRun {
                     while !isDone.load(ordering: .acquiring) {
                         try ConcurrentReadRun.beginRound(after: ContinuousClock.now - start)
                         try ConcurrentReadRun.callEveryReadMethod(backend, workload.keys)
-                        ProgressMark.read.write()
+                        ProgressMark.finishedReading.write()
                     }
                 }
             },

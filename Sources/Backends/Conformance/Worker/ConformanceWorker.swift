@@ -91,7 +91,7 @@ enum ProgressMark: Equatable {
     case acknowledged(Int)
     case rejected(Int, code: String)
     /// Written before and after a round of reads.
-    case reading, read
+    case reading, finishedReading
     /// The reopened store contained the result of applying this many of the workload's operations.
     case recovered(Int)
     /// The backend violated the contract.
@@ -111,7 +111,7 @@ enum ProgressMark: Equatable {
         case .acknowledged(let batch): "acknowledged \(batch)"
         case .rejected(let batch, let code): "refused \(batch) \(code)"
         case .reading: "reading"
-        case .read: "read"
+        case .finishedReading: "read"
         case .recovered(let operations): "shown \(operations)"
         case .failed(let message): "failed \(message.split(separator: "\n").joined(separator: "\u{2}"))"
         case .note(let message): "note \(message)"
@@ -128,7 +128,7 @@ enum ProgressMark: Equatable {
         case "closing": self = .closing
         case "closed": self = .closed
         case "reading": self = .reading
-        case "read": self = .read
+        case "read": self = .finishedReading
         case "finished": self = .finished
         case "shown":
             guard let operations = Int(argument) else { return nil }

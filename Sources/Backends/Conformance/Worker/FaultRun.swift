@@ -167,10 +167,10 @@ struct FaultRun {
             try expectContent(backend, states, context)
         } catch let error as StorageError {
             ProgressMark.note("\(context): \(error)").write()
-            ProgressMark.read.write()
+            ProgressMark.finishedReading.write()
             return try expectContent(backend, states, "\(context), read again")
         }
-        ProgressMark.read.write()
+        ProgressMark.finishedReading.write()
     }
 
     private func expectContent(_ backend: any StorageBackend, _ states: [ReferenceState], _ context: String) throws {

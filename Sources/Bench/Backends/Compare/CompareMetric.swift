@@ -7,6 +7,7 @@ package enum CompareMetric: String, CaseIterable, Codable, Sendable {
     case readLatency = "read_p99_ns"
     case writeLatency = "write_p99_ns"
     case bytesPerKey = "disk_bytes_per_key"
+    /// The bytes on disk after the `delete` step of a comparison.
     case afterDeletes = "disk_bytes_after_deletes"
     case memory = "memory_bytes"
     case openTime = "open_ns"

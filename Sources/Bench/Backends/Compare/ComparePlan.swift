@@ -42,7 +42,7 @@ struct CompareBatches {
 
     /// The batches that load the store, as key indexes. Every key appears in one randomly chosen batch. Each batch is
     /// sorted, because that is how a node flushes its clients' writes.
-    var load: [[Int]] {
+    var initialWrites: [[Int]] {
         var batches = [[Int]](repeating: [], count: max(1, min(200, keyCount / 256), totalBytes / (8 << 20)))
         var random = BenchRandom(seed: 1)
         for index in 0..<keyCount { batches[random.below(batches.count)].append(index) }
@@ -50,7 +50,7 @@ struct CompareBatches {
     }
 
     /// The batches that delete nine of every ten keys, spread over the whole store.
-    var deletes: [[Int]] { load.map { $0.filter { $0 % 10 != 0 } }.filter { !$0.isEmpty } }
+    var deletes: [[Int]] { initialWrites.map { $0.filter { $0 % 10 != 0 } }.filter { !$0.isEmpty } }
 
     static func deletedKeyCount(of count: Int) -> Int { count - (count + 9) / 10 }
 

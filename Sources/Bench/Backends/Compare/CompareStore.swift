@@ -44,7 +44,7 @@ package struct CompareStore {
             return [:]
         case .load:
             let empty = BenchWorkload(keys: data.keys, values: data.values)
-            let bytes = try applyAndMeasureDisk(empty, batches.load, "the load", progress) { $0.puts($1) }
+            let bytes = try applyAndMeasureDisk(empty, batches.initialWrites, "the load", progress) { $0.puts($1) }
             return [.bytesPerKey: bytes / Double(data.count)]
         case .round(let number):
             return try runRound(number)
@@ -74,7 +74,7 @@ package struct CompareStore {
     /// Returns a workload whose expected content is what the load and the first `rounds` rounds left in the store.
     private func workload(afterRounds rounds: Int) -> BenchWorkload {
         var workload = BenchWorkload(keys: data.keys, values: data.values)
-        workload.assumeStored(batches.load.joined())
+        workload.assumeStored(batches.initialWrites.joined())
         for round in 0..<rounds { workload.assumeStored(batches.overwrites(round: round, &workload).joined()) }
         return workload
     }

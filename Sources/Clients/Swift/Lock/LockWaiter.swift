@@ -63,10 +63,10 @@ struct LockWaiter {
             let owner = String(decoding: holder?.value.prefix(300) ?? [], as: UTF8.self)
             throw StoreError(
                 .conflict, "the lock \(claim.name) is held by \(owner)", code: "lock_held", version: holder?.version)
-        case .busy(let holder, let queue):
-            try await joinOrRefreshQueue(behind: queue)
+        case .busy(let holder, let entryAhead):
+            try await joinOrRefreshQueue(behind: entryAhead)
             var wakeAt = min(nextQueueRefreshAt, deadline ?? nextQueueRefreshAt)
-            if let expiresAt = (queue ?? holder)?.expiresAt {
+            if let expiresAt = (entryAhead ?? holder)?.expiresAt {
                 // Wake up at the expiry time, because expiry events can be late after a failover. The minimum delay
                 // limits polling if the local clock is ahead.
                 let remaining = Duration.seconds(Double(expiresAt) / 1_000 - Date().timeIntervalSince1970)
@@ -77,10 +77,10 @@ struct LockWaiter {
         }
     }
 
-    private mutating func joinOrRefreshQueue(behind queue: Entry?) async throws(StoreError) {
+    private mutating func joinOrRefreshQueue(behind entryAhead: Entry?) async throws(StoreError) {
         mayHaveWritten = true
         if claim.isQueued {
-            if queue == nil { claim.predecessorKey = nil }
+            if entryAhead == nil { claim.predecessorKey = nil }
             guard ContinuousClock.now >= nextQueueRefreshAt else { return }
             try await claim.refreshQueueEntry()
         } else {

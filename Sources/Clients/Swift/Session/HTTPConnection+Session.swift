@@ -37,7 +37,7 @@ extension HTTPConnection {
         let documents = try reply.document(BatchResultsDocument.self).results
         let results = zip(operations, documents).compactMap { $0.result($1) }
         guard results.count == operations.count, documents.count == operations.count else {
-            throw reply.notThisStoreError()
+            throw reply.notFromKVServerError()
         }
         // Count a failed step as a failure of the node, which may be cut off from a leader that other nodes can reach.
         for case .failed(let error) in results { recordServerFailure(error, at: reply.address) }

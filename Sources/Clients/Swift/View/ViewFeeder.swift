@@ -31,7 +31,7 @@ struct ViewFeeder: Sendable {
     private func readStream(after position: String?) async {
         do throws(StoreError) {
             var stream = try await connection.watch(
-                WatchTarget(keyOrPrefix: prefix, isKey: false, includesValues: true, needsProgress: true),
+                WatchTarget(keyOrPrefix: prefix, isExactKey: false, includesValues: true, needsProgress: true),
                 after: position,
                 RetryBudget(within: connection.timeout))
             while !Task.isCancelled, var item = try await stream.next() {

@@ -52,7 +52,7 @@ struct ViewState: Sendable {
         ViewSnapshot(entriesByKey: phase == .following ? map.entries : lastPublishedEntries, isCurrent: isCurrent)
     }
 
-    func needsListing(_ reset: Int) -> Bool { phase == .listing && reset == resetCount && !isEnded }
+    func needsListing(_ resetNumber: Int) -> Bool { phase == .listing && resetNumber == resetCount && !isEnded }
 
     /// Records that a new stream is about to connect. Returns the position to resume from.
     mutating func beginStream() -> String? {
@@ -94,8 +94,8 @@ struct ViewState: Sendable {
         checkLimits()
     }
 
-    mutating func apply(page: [Entry], isLast: Bool, after reset: Int) {
-        guard needsListing(reset) else { return }
+    mutating func apply(page: [Entry], isLast: Bool, after resetNumber: Int) {
+        guard needsListing(resetNumber) else { return }
         for entry in page { map.put(entry) }
         if isLast {
             phase = .listed

@@ -28,7 +28,7 @@ package struct Advice {
             launch != nil && launch?.arguments == nil ? "start its program" : "start it as usual"
         // While the cluster has no controller, a wiped node counts as down even if its network works. A later step
         // covers such a node, so this step excludes it.
-        let runningCondition: String = view.settings.mode == .standIn ? "runs with its data" : "runs"
+        let runningCondition: String = view.settings.mode == .standby ? "runs with its data" : "runs"
         guard !view.joinedByInvitation(node) else {
             let text =
                 "To bring back \(name), repair its network if it \(runningCondition). If it is stopped and has its data, \(startInstruction)"
@@ -65,10 +65,10 @@ package struct Advice {
             + "Its data is moved aside, not deleted" + Self.requiredReleaseNote(for: node)
         // The commands name other nodes in `--url`, because the operator may have read this advice from the control
         // port of the node that this step stops.
-        let target: [String] = view.settings.mode == .separate ? [] : ["--url", controlURLs(excluding: node)]
+        let urlOption: [String] = view.settings.mode == .separate ? [] : ["--url", controlURLs(excluding: node)]
         let commands: [Command] =
             view.joinedByInvitation(node)
-            ? invitationCommands(node, target: target) : [rejoinCommand(node, asNew: true)] + startCommands(node)
+            ? invitationCommands(node, urlOption: urlOption) : [rejoinCommand(node, asNew: true)] + startCommands(node)
         return AdviceDocument(when: .canReturnAsNew, [node.name], text, commands)
     }
 
@@ -96,13 +96,13 @@ package struct Advice {
         return Self.command(["rejoin", node.name] + options + (asNew ? ["--as-new"] : []), on: node)
     }
 
-    private func invitationCommands(_ node: NodeInfo, target: [String] = []) -> [Command] {
+    private func invitationCommands(_ node: NodeInfo, urlOption: [String] = []) -> [Command] {
         let host = String(node.address[..<(node.address.lastIndex(of: ":") ?? node.address.endIndex)])
         let address: [String] = ["--address", host.filter { $0 != "[" && $0 != "]" }]
         let options: [String] =
             (node.launch?.arguments ?? ["--data-dir", "DIR"]) + (node.zone.isEmpty ? [] : ["--zone", node.zone])
         return [
-            Self.command(["invite", node.name, "--replace"] + address + target),
+            Self.command(["invite", node.name, "--replace"] + address + urlOption),
             Self.command(["node", "--join", "\(node.name).invite"] + options, on: node),
         ]
     }
@@ -186,16 +186,16 @@ package struct Advice {
     /// - Parameters:
     ///   - awaited: the configured nodes that have not joined yet.
     ///   - mayCreate: whether to include the step for a new cluster.
-    ///   - member: the control address of a node that has a map, if one is known and can be trusted.
+    ///   - memberAddress: the control address of a node that has a map, if one is known and can be trusted.
     package static func stepsWithoutMap(
-        _ settings: ControllerSettings, awaited: [String], mayCreate: Bool, member: String? = nil
+        _ settings: ControllerSettings, awaited: [String], mayCreate: Bool, memberAddress: String? = nil
     ) -> [AdviceDocument] {
         let existing = AdviceDocument(
             when: .existingCluster, [],
             "If the cluster already existed, start only the nodes that still have their data, or repair their network "
                 + "if they run. Then follow the steps that kv status shows there. If there are none, restore a "
                 + "backup as docs/backups.md describes",
-            member.map { [statusCommand(at: $0, settings)] } ?? [])
+            memberAddress.map { [statusCommand(at: $0, settings)] } ?? [])
         guard mayCreate else { return [existing] }
         let missing: String = awaited.isEmpty ? "start all its nodes" : "start \(commaSeparated(awaited))"
         let create = Self.command(["bootstrap", "--url", url(settings.firstControlAddress, settings)])

@@ -72,7 +72,7 @@ package struct PlanAdvice {
         // A node that is running without data rejoins automatically.
         let unresponsiveNames: [String] = plan.nodes.filter { $0.state == .silent && $0.empty != true }.map(\.name)
         let kept: [NodeInfo] = advice.map.nodes.filter { unresponsiveNames.contains($0.name) }
-        let dropped: [NodeInfo] = unresponsiveNames.compactMap(advice.map.dropped)
+        let dropped: [NodeInfo] = unresponsiveNames.compactMap(advice.map.droppedNode)
         return kept.flatMap(advice.restartSteps) + dropped.map(advice.replaceStep) + (restoreStep.map { [$0] } ?? [])
     }
 

@@ -27,14 +27,14 @@ struct StatusAdvice {
         let dropped: [NodeInfo] = Array((map.dropped ?? []).prefix(Self.maximumNodes))
         // Steps based on an outdated map would name the wrong nodes, so only a recovery plan is recommended. That plan
         // names the nodes that it needs.
-        if isStateOutdated { return [Advice.planRecoveryStep(without: [])] }
+        if isControllerStateOutdated { return [Advice.planRecoveryStep(without: [])] }
         var steps: [AdviceDocument] = down.prefix(Self.maximumNodes).flatMap { stepsToBringBack($0, advice) }
         // Only a controller can admit a new member.
         if hasController { steps += dropped.map(advice.replaceStep) }
         if !divergedNodes.isEmpty { steps.append(advice.chooseContinuationStep(over: divergedNodes)) }
         if reasons.contains(where: { [.noQuorum, .noController, .recoveryNeeded].contains($0.code) }) {
             // Nodes that are running, but have failing disks or network links, need a repair and not a recovery.
-            let lacksController: Bool = StandbyReport(view)?.needsOnlyRepair == false
+            let lacksController: Bool = StandbyReport(view)?.hasEnoughRunningReplicas == false
             let needsRecovery: Bool = lacksController || !down.isEmpty || hasReplicaOnUnavailableNode(map)
             return steps + (needsRecovery ? [Advice.planRecoveryStep(without: down.map(\.name))] : [])
         }
@@ -49,9 +49,9 @@ struct StatusAdvice {
         return steps + (removable.map(\.name) + removableDropped).map(Advice.removeStep)
     }
 
-    private var hasController: Bool { view.settings.mode != .standIn }
+    private var hasController: Bool { view.settings.mode != .standby }
 
-    private var isStateOutdated: Bool {
+    private var isControllerStateOutdated: Bool {
         reasons.contains { $0.code == .recoveryNeeded } && admission.recoveryReasons(view).isEmpty
     }
 

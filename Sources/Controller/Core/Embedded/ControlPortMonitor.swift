@@ -21,7 +21,8 @@ struct ControlPortMonitor {
         var blockedPeers: [NodeID] = []
         var transferAttempts = 0
         var transferRequestedAt: Int?
-        var cooldownEnd: Int?
+        /// The end of the cooldown that takes effect when this tenure ends.
+        var nextCooldownEnd: Int?
     }
 
     private var tenure = Tenure()
@@ -68,14 +69,14 @@ struct ControlPortMonitor {
         let peers = members.filter { tenure.timeWithoutHeartbeat[$0] != nil }.sorted()
         let ring = peers.filter { $0 > me } + peers.filter { $0 < me }
         guard !ring.isEmpty else { return nil }
-        (tenure.transferRequestedAt, tenure.cooldownEnd) = (now, now + Self.cooldownFactor * failAfter)
+        (tenure.transferRequestedAt, tenure.nextCooldownEnd) = (now, now + Self.cooldownFactor * failAfter)
         tenure.transferAttempts += 1
         return ring[(tenure.transferAttempts - 1) % ring.count]
     }
 
     /// Discards the observations, but keeps the cooldown. Call this while another node leads the system partition.
     mutating func endTenure() {
-        cooldownEnd = tenure.cooldownEnd ?? cooldownEnd
+        cooldownEnd = tenure.nextCooldownEnd ?? cooldownEnd
         tenure = Tenure()
     }
 }

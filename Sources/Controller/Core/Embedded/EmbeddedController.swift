@@ -15,7 +15,7 @@ package actor EmbeddedController {
     private let core: EmbeddedCore
     private let system: any SystemPartition
     private let isLeading = Atomic(false)
-    private let claimants = Mutex<[String]>([])
+    private let cachedDropClaimants = Mutex<[String]>([])
     private let executor = QueueExecutor(label: "kv.controller")
 
     nonisolated package var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
@@ -23,10 +23,10 @@ package actor EmbeddedController {
     /// Creates the controller for the node `name`. Call `run` to start it.
     /// - Parameters:
     ///   - mayCreateCluster: whether this node creates the cluster if none of the configured nodes belongs to one.
-    ///   - transfer: makes the node transfer leadership of the system partition to the given replica.
+    ///   - transferLeadership: makes the node transfer leadership of the system partition to the given replica.
     package init(
         name: String, settings: ControllerSettings, mayCreateCluster: Bool, system: any SystemPartition, logger: Logger,
-        transfer: @escaping @Sendable (NodeID) -> Void
+        transferLeadership: @escaping @Sendable (NodeID) -> Void
     ) {
         self.system = system
         standby = StandbyController(host: name, settings: settings, watching: executor, logger: logger) {
@@ -35,7 +35,7 @@ package actor EmbeddedController {
         core = EmbeddedCore(
             name: name, settings: settings, mayCreateCluster: mayCreateCluster, system: system, logger: logger,
             clock: .system,
-            transfer: transfer
+            transferLeadership: transferLeadership
         ) { SystemRandomNumberGenerator() }
     }
 
@@ -45,7 +45,7 @@ package actor EmbeddedController {
             core.tick()
             isLeading.store(core.isLeading, ordering: .relaxed)
             let names: [String] = core.dropClaimants
-            claimants.locked { $0 = names }
+            cachedDropClaimants.locked { $0 = names }
             do { try await Task.sleep(for: .milliseconds(100)) } catch { return }
         }
     }
@@ -70,11 +70,13 @@ package actor EmbeddedController {
 
     /// The names of untrusted nodes that claim that a recovery has dropped this node, for `Heartbeat.dropClaimants`.
     /// Every heartbeat needs this value, so reading it does not wait for the controller's queue.
-    nonisolated package var dropClaimants: [String] { claimants.locked { $0 } }
+    nonisolated package var dropClaimants: [String] { cachedDropClaimants.locked { $0 } }
 
     /// The status to show while this node has no cluster map.
-    /// - Parameter member: the control address of a node that has a map, if one is known and can be trusted.
-    package func foundingStatus(member: String?) -> FoundingStatus { core.foundingStatus(member: member) }
+    /// - Parameter memberAddress: the control address of a node that has a map, if one is known and can be trusted.
+    package func foundingStatus(memberAddress: String?) -> FoundingStatus {
+        core.foundingStatus(memberAddress: memberAddress)
+    }
 
     /// Allows this process to create the cluster even if `allow_bootstrap` is false.
     /// - Throws: `.conflict` unless this is the first node of the configuration.

@@ -25,7 +25,7 @@ package final class EmbeddedCore {
     private let name: String
     private let settings: ControllerSettings
     private let system: any SystemPartition
-    private let transfer: (NodeID) -> Void
+    private let transferLeadership: (NodeID) -> Void
     private let logger: Logger
     private let clock: ControllerClock
     private let makeRandom: () -> any RandomNumberGenerator
@@ -48,13 +48,13 @@ package final class EmbeddedCore {
 
     package init(
         name: String, settings: ControllerSettings, mayCreateCluster: Bool, system: any SystemPartition, logger: Logger,
-        clock: ControllerClock, transfer: @escaping (NodeID) -> Void,
+        clock: ControllerClock, transferLeadership: @escaping (NodeID) -> Void,
         makeRandom: @escaping () -> any RandomNumberGenerator
     ) {
         self.name = name
         self.settings = settings
         self.system = system
-        self.transfer = transfer
+        self.transferLeadership = transferLeadership
         self.logger = logger
         self.clock = clock
         self.makeRandom = makeRandom
@@ -92,13 +92,14 @@ package final class EmbeddedCore {
     package var dropClaimants: [String] { claimants.names(now: clock.monotonic()) }
 
     /// The status to show while this node has no cluster map.
-    /// - Parameter member: the control address of a node that has a map, if one is known and can be trusted.
-    func foundingStatus(member: String?) -> FoundingStatus {
+    /// - Parameter memberAddress: the control address of a node that has a map, if one is known and can be trusted.
+    func foundingStatus(memberAddress: String?) -> FoundingStatus {
         let now: Int = clock.monotonic()
         return FoundingStatus(
             obstacle: founding.obstacle(now: now), awaitedNodes: founding.awaitedNodes,
             advice: Advice.stepsWithoutMap(
-                settings, awaited: founding.awaitedNodes, mayCreate: founding.mayBeNewCluster(now: now), member: member)
+                settings, awaited: founding.awaitedNodes, mayCreate: founding.mayBeNewCluster(now: now),
+                memberAddress: memberAddress)
         )
     }
 
@@ -199,7 +200,7 @@ package final class EmbeddedCore {
         let members = map.system?.members ?? []
         if let successor = portMonitor.takeSuccessor(of: me.id, among: members, failAfter: limits.failAfter, now: now) {
             core.flush()
-            transfer(successor)
+            transferLeadership(successor)
         }
     }
 
@@ -263,7 +264,7 @@ package final class EmbeddedCore {
             throw ControllerError(
                 .conflict, "Only \(first) can create the cluster. Send the request to its control port.")
         }
-        return founding.allow(now: clock.monotonic())
+        return founding.allowCreation(now: clock.monotonic())
     }
 
     private func logAwaitedNodes() {
@@ -305,7 +306,7 @@ package final class EmbeddedCore {
             return nil
         }
         guard document.done else {
-            if core.view.settings.mode == .standIn { try requireCompleteView(for: document) }
+            if core.view.settings.mode == .standby { try requireCompleteView(for: document) }
             return document
         }
         stepDown()
@@ -349,7 +350,7 @@ package final class EmbeddedCore {
             throw ControllerError(
                 .notReady, "Cannot recover: no node with data has sent a heartbeat. Start one that has its data.")
         }
-        return try makeCore(state, mode: .standIn)
+        return try makeCore(state, mode: .standby)
     }
 
     private func makeCore(_ persistence: any StatePersistence, mode: ControllerMode)

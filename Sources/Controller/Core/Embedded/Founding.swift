@@ -14,7 +14,7 @@ package struct FoundingStatus: Sendable {
 /// The response of the first node to `kv bootstrap`.
 package struct BootstrapProgress: Sendable {
     /// Whether creating a cluster was already allowed before this request.
-    package let wasAllowed: Bool
+    package let wasAlreadyAllowed: Bool
     /// The reason why there is no cluster yet.
     package let obstacle: String
 }
@@ -44,7 +44,7 @@ struct Founding {
         isAllowed = settings.allowsBootstrap
         expectsCluster = settings.expectsCluster
         isEligibleFounder = isFounder && !expectsCluster && !settings.nodes.isEmpty
-        discoveryMilliseconds = settings.hasNoPredecessor ? 0 : 2 * settings.heartbeatMilliseconds + 1_500
+        discoveryMilliseconds = settings.hasNoEarlierCluster ? 0 : 2 * settings.heartbeatMilliseconds + 1_500
     }
 
     var mayCreateCluster: Bool { isEligibleFounder && isAllowed }
@@ -59,11 +59,11 @@ struct Founding {
     }
 
     /// Overrides `allow_bootstrap` for this process. All other conditions still apply.
-    mutating func allow(now: Int) -> BootstrapProgress {
+    mutating func allowCreation(now: Int) -> BootstrapProgress {
         let wasAllowed: Bool = isAllowed
         isAllowed = true
         let waitingMessage: String = missingNodes.isEmpty ? "The cluster is being created." : notCreatedError.message
-        return BootstrapProgress(wasAllowed: wasAllowed, obstacle: obstacle(now: now) ?? waitingMessage)
+        return BootstrapProgress(wasAlreadyAllowed: wasAllowed, obstacle: obstacle(now: now) ?? waitingMessage)
     }
 
     func isReadyToCreate(now: Int) -> Bool { mayCreateCluster && missingNodes.isEmpty && now >= earliestCreationAt }

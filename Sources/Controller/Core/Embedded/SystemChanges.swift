@@ -24,7 +24,7 @@ struct SystemChanges {
                 return node
             })
         guard map.level >= ClusterLevel.embeddedController,
-            let system = planner.initialMembership(recovery: isRecovery ? map.epoch : nil)
+            let system = planner.initialMembership(recoveryEpoch: isRecovery ? map.epoch : nil)
         else {
             throw ControllerError(
                 .conflict, "No node can run the controller. Start the nodes with this release and control_listen.")

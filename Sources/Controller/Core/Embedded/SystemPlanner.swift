@@ -14,12 +14,12 @@ struct SystemPlanner {
     static func replicaCount(for hosts: Int) -> Int { hosts >= 5 ? 5 : hosts >= 3 ? 3 : 1 }
 
     /// The membership of a new system partition; `nil` if no node can hold a replica.
-    /// - Parameter recovery: the epoch of the cluster recovery that creates the partition, if any. All replicas then
-    ///   start empty, with ballots above that epoch.
-    func initialMembership(recovery: UInt64? = nil) -> Membership? {
+    /// - Parameter recoveryEpoch: the epoch of the cluster recovery that creates the partition, if any. All replicas
+    ///   then start empty, with ballots above that epoch.
+    func initialMembership(recoveryEpoch: UInt64? = nil) -> Membership? {
         let members = targetMembers(from: [])
         guard !members.isEmpty else { return nil }
-        guard let epoch = recovery else { return Membership(initial: members, quorum: Self.majority(of: members)) }
+        guard let epoch = recoveryEpoch else { return Membership(initial: members, quorum: Self.majority(of: members)) }
         return Membership(
             epoch: epoch, members: members, previous: members,
             joined: members.map { Membership.Joined(node: $0, epoch: epoch) }, quorum: Self.majority(of: members),

@@ -30,7 +30,7 @@ struct SystemReport {
     /// `HealthDocument.controllerMoving`. A move lasts until the new replicas have the map that completes it, because
     /// until then they cannot elect a controller without the previous replicas.
     func isMoving(_ history: HealthHistory) -> Bool {
-        guard view.settings.mode != .standIn, let map = view.clusterMap, let system = map.system else { return false }
+        guard view.settings.mode != .standby, let map = view.clusterMap, let system = map.system else { return false }
         let epoch: UInt64 = history.epoch(ofSystemIn: map)
         if system.isJoint
             || system.members.contains(where: { canVote($0) && view.heartbeats[$0]?.mapEpoch ?? 0 < epoch })

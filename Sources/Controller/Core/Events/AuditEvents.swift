@@ -31,7 +31,7 @@ struct AuditEvents {
         (audit.target, audit.token, audit.via) = (record.target.isEmpty ? nil : record.target, record.token, record.via)
         store.events.append(audit, Self.message(of: record))
         if let lost = store.state.lost, let event = store.events.eventLog.events.last {
-            let stillLost: LostPartitions? = RestoreReport.remainder(of: lost, after: event)
+            let stillLost: LostPartitions? = RestoreReport.remainingLosses(of: lost, after: event)
             if stillLost != lost { store.updateAndSaveLater { $0.lost = stillLost } }
         }
         return true

@@ -35,10 +35,11 @@ struct Bootstrap {
         let wasAllowed: Bool = view.settings.allowsBootstrap || isRequested
         isRequested = true
         let waitingMessage = "A new cluster is created when the configured nodes are running."
-        return BootstrapProgress(wasAllowed: wasAllowed, obstacle: need?.reason ?? obstacle(view) ?? waitingMessage)
+        return BootstrapProgress(
+            wasAlreadyAllowed: wasAllowed, obstacle: need?.reason ?? obstacle(view) ?? waitingMessage)
     }
 
-    mutating func noteContact(now: Int) { firstContactAt = firstContactAt ?? now }
+    mutating func recordContact(now: Int) { firstContactAt = firstContactAt ?? now }
 
     /// Creates the first map once all configured nodes are present. After `bootstrapWaitMilliseconds`, fewer nodes
     /// suffice if they can hold all replicas of a partition and are a majority of the configured nodes.

@@ -35,8 +35,8 @@ struct Drains {
         // The node was reported as safe to stop, so it may have been stopped without the controller noticing yet.
         if node.isDrained { monitor.expectStop(of: node.id) }
         let replicaCount = monitor.view.replicaCount(node.id)
-        let work = store.state.work.first { $0.kind == .drain && $0.node == node.id }
-        let metrics = work.map {
+        let task = store.state.work.first { $0.kind == .drain && $0.node == node.id }
+        let metrics = task.map {
             tracker.end($0, partitions: max(0, $0.partitions - replicaCount), now: monitor.view.now)
         }
         store.events.log(
@@ -49,7 +49,7 @@ struct Drains {
     /// - Parameter afterStop: whether the drained node stays a member until it stops. A later request can make a
     ///   deferred removal immediate, but cannot defer an immediate removal.
     func remove(_ name: String, afterStop: Bool) throws(ControllerError) {
-        if store.clusterMap != nil, monitor.view.isAwaited(name) { return try removeAwaited(name) }
+        if store.clusterMap != nil, monitor.view.isKnownNonMember(name) { return try removeNonMember(name) }
         let node = try monitor.view.member(name)
         if node.isRemoving {
             if node.isRemovalDeferred == true, !afterStop { try setDraining(node, removing: true) }
@@ -82,7 +82,7 @@ struct Drains {
 
     /// Removes a node that is not a member: a configured node that has never joined, or a node that a recovery has
     /// dropped.
-    private func removeAwaited(_ name: String) throws(ControllerError) {
+    private func removeNonMember(_ name: String) throws(ControllerError) {
         let id: NodeID = try NodeRegistry(store: store, monitor: monitor).reserveID()
         var record = NodeRecord(NodeInfo(id: id, name: name, address: "", peerAddress: "", incarnation: 0, boot: 0))
         record.isRemoved = true
@@ -132,9 +132,9 @@ struct Drains {
             state.nodes[index].retired.append(node.incarnation)
             map?.nodes.removeAll { $0.id == node.id }
         }
-        let work = store.state.work.first { $0.kind == .drain && $0.node == node.id }
+        let task = store.state.work.first { $0.kind == .drain && $0.node == node.id }
         let metrics =
-            work.map { tracker.end($0, partitions: $0.partitions, now: now) } ?? ClusterEvent.Metrics(partitions: 0)
+            task.map { tracker.end($0, partitions: $0.partitions, now: now) } ?? ClusterEvent.Metrics(partitions: 0)
         if !node.isDrained {
             let durationText = metrics.durationMs.map { " after \(Wording.duration($0))" } ?? ""
             store.events.log(

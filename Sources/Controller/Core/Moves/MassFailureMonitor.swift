@@ -19,19 +19,19 @@ struct MassFailureMonitor {
         // The set of nodes with replicas is needed only while a node is down.
         let isAllUp = view.state.members.allSatisfy { view.detector.isLive($0.id) }
         let nodesWithReplicas = isAllUp ? [] : Set(map.partitions.flatMap(\.everyone))
-        var losses: [LossAlarm.FailedNode] = []
+        var downNodes: [LossAlarm.FailedNode] = []
         var total = 0
         for record in view.state.members {
             let isLive = view.detector.isLive(record.id)
             guard isLive || nodesWithReplicas.contains(record.id) else { continue }
             total += 1
             if !isLive, let status = view.detector.status(of: record.id) {
-                losses.append(LossAlarm.FailedNode(node: record.id, failedAt: status.changedAt))
+                downNodes.append(LossAlarm.FailedNode(node: record.id, failedAt: status.changedAt))
             }
         }
         let withoutHeartbeat = Set(
             view.state.members.map(\.id).filter { view.heartbeats[$0] == nil && view.detector.isLive($0) })
-        let change = alarm.step(downNodes: losses, nodeCount: total, withoutHeartbeat: withoutHeartbeat)
+        let change = alarm.step(downNodes: downNodes, nodeCount: total, withoutHeartbeat: withoutHeartbeat)
         saveAcknowledged()
         switch change {
         case .raised(let nodes):

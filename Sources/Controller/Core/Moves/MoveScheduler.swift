@@ -86,7 +86,7 @@ struct MoveScheduler {
         }
         var input = MovePlanner.Input(
             partitions: map.partitions, nodes: nodes, policy: map.policy,
-            leaders: view.leaders().map { $0?.forPlacement },
+            leaders: view.leaders().map { $0?.plannerStatus },
             isHalted: isHalted, quorum: map.level >= ClusterLevel.quorums ? map.policy.quorum : nil,
             yieldingNodes: yielding)
         input.quarantinedNodes = Self.quarantinedReplicas(in: map, view)
@@ -98,11 +98,12 @@ struct MoveScheduler {
     /// The nodes whose replica is quarantined as corrupt and is to be rebuilt, by partition.
     private static func quarantinedReplicas(in map: ClusterMap, _ view: ClusterView) -> [Int: Set<NodeID>] {
         var replicas: [Int: Set<NodeID>] = [:]
-        for (node, report) in view.heartbeats {
+        for (node, heartbeat) in view.heartbeats {
             // A node that is about to discard its whole backend waits until no partition is moving, so start no new
             // moves for it.
-            let isDiscarding = report.conditions?.contains { $0.code == .backendCorrupt } == true
-            for partition in report.corruption?.quarantined ?? [] where Int(partition.rawValue) < map.partitions.count {
+            let isDiscarding = heartbeat.conditions?.contains { $0.code == .backendCorrupt } == true
+            for partition in heartbeat.corruption?.quarantined ?? []
+            where Int(partition.rawValue) < map.partitions.count {
                 guard !isDiscarding || map.partitions[Int(partition.rawValue)].isJoint else { continue }
                 replicas[Int(partition.rawValue), default: []].insert(node)
             }

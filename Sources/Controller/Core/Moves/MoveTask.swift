@@ -16,6 +16,7 @@ struct MoveTask: Hashable, Sendable, Codable {
     var kind: Kind
     /// The node that loses its replicas; 0 for rebalancing.
     let node: NodeID
+    /// The name of `node`; empty for rebalancing.
     let name: String
     /// The start time in milliseconds since 1970. Unlike `startedAt`, it stays valid after a restart of the controller.
     let begunAt: Int

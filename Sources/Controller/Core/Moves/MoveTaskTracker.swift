@@ -99,7 +99,7 @@ final class MoveTaskTracker {
     }
 
     private func averagePartitionSize(of node: NodeID) -> Heartbeat.Progress? {
-        guard let report = monitor.reports[node] else { return nil }
+        guard let report = monitor.lastHeartbeats[node] else { return nil }
         let replicaCount = UInt64(max(1, monitor.view.replicaCount(node)))
         return Heartbeat.Progress(
             keys: report.keys / replicaCount, keysLeft: 0, bytes: report.bytesOnDisk / replicaCount, bytesLeft: 0)
@@ -152,7 +152,7 @@ final class MoveTaskTracker {
                     .rereplicationFinished, .info,
                     "Re-replicated \(Wording.partitions(repair.partitions)) of \(repair.name) in \(durationText)",
                     node: repair.name, end(repair, partitions: repair.partitions, now: now))
-            } else if monitor.detector.isLive(repair.node), monitor.reports[repair.node] != nil, !isInProgress {
+            } else if monitor.detector.isLive(repair.node), monitor.lastHeartbeats[repair.node] != nil, !isInProgress {
                 store.events.log(
                     .rereplicationFinished, .info,
                     "Re-replication of \(repair.name) was cancelled because it is no longer needed. The node keeps "

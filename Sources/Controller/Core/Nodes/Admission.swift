@@ -79,7 +79,7 @@ struct Admission {
     /// Why the heartbeat's sender may not be in this cluster, regardless of the age of its data directory; `nil` if it
     /// may.
     /// - Parameter isInvited: see `Invitations.hasConfiguredInvitation`.
-    func rejectionReason(to heartbeat: Heartbeat, _ view: ClusterView, isInvited: Bool) -> String? {
+    func rejectionReason(for heartbeat: Heartbeat, _ view: ClusterView, isInvited: Bool) -> String? {
         let name = heartbeat.name
         guard !name.isEmpty, name.utf8.count <= 255, !heartbeat.address.isEmpty else {
             return "A node needs a name of 1 to 255 bytes and an address."
@@ -87,7 +87,7 @@ struct Admission {
         // If the cluster was recovered through a node that had joined with `kv node --join`, the stored settings may
         // list only that node.
         let isEmbeddedMember = view.clusterMap?.system != nil && view.state.node(named: name)?.isRemoved == false
-        let wasConfigured: Bool = view.clusterMap?.dropped(named: name)?.launch?.isJoined == false
+        let wasConfigured: Bool = view.clusterMap?.droppedNode(named: name)?.launch?.isJoined == false
         // `Invitations` checks the names of nodes with a ticket.
         guard
             heartbeat.ticket != nil || isInvited || isEmbeddedMember || wasConfigured || view.settings.nodes.isEmpty

@@ -21,7 +21,7 @@ extension Dispensability {
         }
         self.init(
             partitions: map.partitions, policy: map.unsizedPolicy, nodes: nodes,
-            leaders: view.leaders().map { $0?.forPlacement })
+            leaders: view.leaders().map { $0?.plannerStatus })
     }
 
     /// A message that explains why the cluster needs the node; `nil` if it does not.
@@ -96,7 +96,7 @@ extension Dispensability {
 }
 
 extension LeaderReport {
-    var forPlacement: MovePlanner.LeaderStatus {
+    var plannerStatus: MovePlanner.LeaderStatus {
         MovePlanner.LeaderStatus(epoch: epoch, isSynced: isSynced, node: node, lagging: laggingMembers)
     }
 }

@@ -54,11 +54,11 @@ struct ForeignProcesses {
 
     var notes: [String] {
         guard !foreignNodes.isEmpty else { return [] }
-        let named: [String] = foreignNodes.sorted { $0.key < $1.key }.prefix(Self.maximumListedNames).map {
+        let descriptions: [String] = foreignNodes.sorted { $0.key < $1.key }.prefix(Self.maximumListedNames).map {
             "\($0) (cluster ID \($1.cluster))"
         }
         return [
-            "Heartbeats from another cluster are arriving from \(named.joined(separator: ", ")). If this cluster was "
+            "Heartbeats from another cluster are arriving from \(descriptions.joined(separator: ", ")). If this cluster was "
                 + "created by mistake, stop it and restore its nodes' data directories. Otherwise stop those nodes"
         ]
     }

@@ -30,7 +30,7 @@ final class Gatekeeper {
                 cluster: store.state.cluster, node: NodeID(0))
         }
         if heartbeat.isCopy == true { return rejectCopy(heartbeat, as: standing) }
-        if standing.permits(.participate), monitor.recordBlockage(heartbeat, now: now) {
+        if standing.permits(.participate), monitor.recordIfBlockageReport(heartbeat, now: now) {
             return HeartbeatReply(verdict: .welcome, cluster: store.state.cluster, node: heartbeat.node)
         }
         // A process that runs on a copy of a data directory may have published maps of its own. Such a map does not
@@ -38,7 +38,7 @@ final class Gatekeeper {
         if recoveryNeed != nil || !admission.mayBeCopy(heartbeat, monitor.view) {
             recovery.compareWithStoredState(heartbeat, as: standing, monitor.view, now: now, events: store.events)
         }
-        if let reply = recovery.stateRequest(to: heartbeat, monitor.view) ?? renewalReply(to: heartbeat) {
+        if let reply = recovery.stateRequest(to: heartbeat, monitor.view) ?? restoredNodeReply(to: heartbeat) {
             return reply
         }
         if let need = recoveryNeed { return try replyWhileRecoveryIsNeeded(heartbeat, need, now: now) }
@@ -46,11 +46,11 @@ final class Gatekeeper {
             return try reject(diverged: heartbeat, map, now: now)
         }
         let isInvited: Bool = monitor.invitations.hasConfiguredInvitation(heartbeat)
-        if let reason = admission.rejectionReason(to: heartbeat, monitor.view, isInvited: isInvited) {
+        if let reason = admission.rejectionReason(for: heartbeat, monitor.view, isInvited: isInvited) {
             return reject(heartbeat, reason)
         }
-        if let reason = monitor.invitations.rejectionReason(to: heartbeat) { return reject(heartbeat, reason) }
-        bootstrap.noteContact(now: now)
+        if let reason = monitor.invitations.rejectionReason(for: heartbeat) { return reject(heartbeat, reason) }
+        bootstrap.recordContact(now: now)
         switch try admission.classify(heartbeat, monitor.view, isInvited: isInvited, now: now) {
         case .member: try welcome(heartbeat, now: now)
         case .offerAccepted(let id): try registry.register(heartbeat, id: id, now: now)
@@ -108,7 +108,7 @@ final class Gatekeeper {
     {
         foreignProcesses.record(diverged: heartbeat, now: now)
         let reason = "\(heartbeat.name) has continued the cluster apart from this controller. \(Advice.statusHint)"
-        guard !map.isDropped(by: heartbeat) else { throw ControllerError(.conflict, reason) }
+        guard !map.containsNodeDropped(by: heartbeat) else { throw ControllerError(.conflict, reason) }
         var reply = HeartbeatReply(verdict: .refused, reason: reason, cluster: map.cluster, node: heartbeat.node)
         reply.isDropped = true
         return reply
@@ -183,7 +183,7 @@ final class Gatekeeper {
     ///
     /// A process that still runs on the original directory has the same old incarnation. It is rejected, because only
     /// the restored copy has stored the fence epoch of the recovery that assigned the new incarnation.
-    private func renewalReply(to heartbeat: Heartbeat) -> HeartbeatReply? {
+    private func restoredNodeReply(to heartbeat: Heartbeat) -> HeartbeatReply? {
         guard let record = store.state.node(named: heartbeat.name), let renewal = record.renewal,
             heartbeat.node == record.id,
             heartbeat.incarnation == renewal.incarnation

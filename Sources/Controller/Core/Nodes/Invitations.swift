@@ -37,7 +37,7 @@ struct Invitations {
     let store: StateStore
     let view: ClusterView
     /// The current time, in milliseconds since 1970.
-    let wall: Int
+    let wallMilliseconds: Int
 
     private var invitations: [Invitation] { view.state.invitations ?? [] }
 
@@ -46,15 +46,16 @@ struct Invitations {
     func standing(of heartbeat: Heartbeat) -> Standing {
         // The name of a node that a recovery has dropped may still be configured, or may now belong to the node that
         // replaced it. The dropped node must not be trusted because of that name.
-        let isSplitOff: Bool = view.clusterMap.map { $0.hasDropped(heartbeat) || $0.isDropped(by: heartbeat) } ?? false
-        return min(standingByName(of: heartbeat), isSplitOff ? .unknown : .member)
+        let isSeparatedByRecovery: Bool =
+            view.clusterMap.map { $0.hasDropped(heartbeat) || $0.containsNodeDropped(by: heartbeat) } ?? false
+        return min(standingByName(of: heartbeat), isSeparatedByRecovery ? .unknown : .member)
     }
 
     private func standingByName(of heartbeat: Heartbeat) -> Standing {
         let record: NodeRecord? = view.state.node(named: heartbeat.name)
         return heartbeat.credential.standing(among: record.flatMap { $0.isRemoved ? nil : [$0.info] } ?? []) { name in
             let invitation: Invitation? = invitations.first { $0.name == name }
-            let isInvited: Bool = invitation?.expires ?? 0 > wall
+            let isInvited: Bool = invitation?.expires ?? 0 > wallMilliseconds
             if record != nil { return isInvited ? .unknown : .barred }
             if view.settings.nodes.isEmpty || view.settings.nodes.contains(name) { return .configured }
             return invitation == nil || isInvited ? .unknown : .barred
@@ -88,11 +89,13 @@ struct Invitations {
     }
 
     /// Creates an invitation, which replaces any earlier invitation for the name. The invitation is durable on return.
-    func invite(_ name: String, id: UInt64, seconds: Int, kind: InvitationKind) throws(ControllerError) -> JoinDocument
+    func invite(_ name: String, id: UInt64, ttlSeconds: Int, kind: InvitationKind) throws(ControllerError)
+        -> JoinDocument
     {
         var document = try check(name, ticket: nil, kind: kind)
-        let active = invitations.filter { $0.name != name && $0.expires > wall }
-        let inactive = invitations.filter { $0.name != name && $0.expires <= wall }.suffix(Self.maximumInactiveCount)
+        let active = invitations.filter { $0.name != name && $0.expires > wallMilliseconds }
+        let inactive = invitations.filter { $0.name != name && $0.expires <= wallMilliseconds }.suffix(
+            Self.maximumInactiveCount)
         guard active.count < Self.maximumActiveCount else {
             throw ControllerError(
                 .conflict,
@@ -100,7 +103,8 @@ struct Invitations {
             )
         }
         let invitation = Invitation(
-            name: name, id: id, expires: wall + seconds * 1_000, isConfigured: kind == .configured ? true : nil,
+            name: name, id: id, expires: wallMilliseconds + ttlSeconds * 1_000,
+            isConfigured: kind == .configured ? true : nil,
             isReplacing: kind == .replacing ? true : nil)
         try store.commit { state, _ in
             state.invitations = inactive + active + [invitation]
@@ -133,14 +137,16 @@ struct Invitations {
     /// node.
     func hasConfiguredInvitation(_ heartbeat: Heartbeat) -> Bool {
         heartbeat.ticket == nil
-            && invitations.contains { $0.name == heartbeat.name && $0.isConfigured == true && $0.expires > wall }
+            && invitations.contains {
+                $0.name == heartbeat.name && $0.isConfigured == true && $0.expires > wallMilliseconds
+            }
     }
 
     /// Why the node is not entitled to its name: its ticket is not valid, or it was removed and not invited again.
     /// `nil` if it is entitled.
-    func rejectionReason(to heartbeat: Heartbeat) -> String? {
+    func rejectionReason(for heartbeat: Heartbeat) -> String? {
         guard let ticket = heartbeat.ticket else {
-            let isInvited: Bool = invitations.contains { $0.name == heartbeat.name && $0.expires > wall }
+            let isInvited: Bool = invitations.contains { $0.name == heartbeat.name && $0.expires > wallMilliseconds }
             guard view.state.node(named: heartbeat.name)?.isRemoved == true, !isInvited else { return nil }
             return Self.removalMessage(of: heartbeat.name)
         }
@@ -177,7 +183,7 @@ struct Invitations {
     }
 
     var notes: [String] {
-        invitations.filter { $0.expires > wall }.map {
+        invitations.filter { $0.expires > wallMilliseconds }.map {
             "\($0.name) is invited but has not joined yet. The invitation expires at "
                 + ControllerClock.iso8601Text(ofWallMilliseconds: $0.expires)
         }
@@ -205,8 +211,8 @@ struct Invitations {
                 + (view.joinedByInvitation(record.info)
                     ? ". To replace that node, run kv invite \(name) --replace" : "")
         }
-        let wasJoined: Bool = view.clusterMap?.dropped(named: name).map(view.joinedByInvitation) ?? false
-        if kind == .replacing, view.clusterMap?.dropped(named: name) == nil {
+        let wasJoined: Bool = view.clusterMap?.droppedNode(named: name).map(view.joinedByInvitation) ?? false
+        if kind == .replacing, view.clusterMap?.droppedNode(named: name) == nil {
             return "The cluster has no joined node named \(name). Check the name, or invite it without --replace"
         }
         if view.settings.nodes.contains(name), kind != .configured, !wasJoined {
@@ -224,7 +230,7 @@ struct Invitations {
         else {
             return "The invitation for \(name) was already used, replaced or withdrawn. Create a new one with kv invite"
         }
-        guard invitation.expires <= wall else { return nil }
+        guard invitation.expires <= wallMilliseconds else { return nil }
         return
             "The invitation for \(name) expired at \(ControllerClock.iso8601Text(ofWallMilliseconds: invitation.expires)). Create a "
             + "new one with kv invite"

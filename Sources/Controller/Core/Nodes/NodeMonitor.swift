@@ -14,14 +14,14 @@ final class NodeMonitor {
     typealias Blockage = (condition: NodeCondition, at: Int)
 
     private(set) var detector: FailureDetector
-    private(set) var reports: [NodeID: Heartbeat] = [:]
+    private(set) var lastHeartbeats: [NodeID: Heartbeat] = [:]
     /// The members that the failure detector considers down because their heartbeats have stopped. See
     /// `HeartbeatReply.silent`.
     private(set) var silentNodes: [NodeID] = []
     private(set) var clockMonitor = ClockMonitor()
     private(set) var traffic = ClusterTraffic()
     private var blockages: [NodeID: Blockage] = [:]
-    private var linkDownSince: [PeerLink: Int] = [:]
+    private var linksMissingSince: [PeerLink: Int] = [:]
     var standbyContext: StandbyContext?
     private var alerts = NodeAlerts()
 
@@ -45,16 +45,16 @@ final class NodeMonitor {
     var view: ClusterView {
         ClusterView(
             settings: settings, now: clock.monotonic(), startedAt: startedAt, state: store.state,
-            clusterMap: store.clusterMap, detector: detector, heartbeats: reports, blockedEventLoops: blockages,
-            linksMissingSince: linkDownSince, standbyContext: standbyContext)
+            clusterMap: store.clusterMap, detector: detector, heartbeats: lastHeartbeats, blockedEventLoops: blockages,
+            linksMissingSince: linksMissingSince, standbyContext: standbyContext)
     }
 
-    var invitations: Invitations { Invitations(store: store, view: view, wall: clock.wall()) }
+    var invitations: Invitations { Invitations(store: store, view: view, wallMilliseconds: clock.wall()) }
 
     /// Discards all observations, and restarts failure detection as if every current member had just sent a heartbeat.
     func reset(now: Int) {
-        for node in reports.keys { forget(node) }
-        (blockages, linkDownSince) = ([:], [:])
+        for node in lastHeartbeats.keys { forget(node) }
+        (blockages, linksMissingSince) = ([:], [:])
         detector = FailureDetector(limits: detector.limits)
         for record in store.state.members { detector.watch(record.id, now: now) }
     }
@@ -64,9 +64,9 @@ final class NodeMonitor {
     func recordHeartbeat(_ heartbeat: Heartbeat, hasJustStarted: Bool, now: Int) {
         // Store the heartbeat before logging a change, because the event's message may quote the heartbeat's health
         // reasons.
-        let previous: Heartbeat? = reports.updateValue(heartbeat, forKey: heartbeat.node)
+        let previous: Heartbeat? = lastHeartbeats.updateValue(heartbeat, forKey: heartbeat.node)
         if heartbeat.settings == nil, previous?.settingsChecksum == heartbeat.settingsChecksum {
-            reports[heartbeat.node]?.settings = previous?.settings
+            lastHeartbeats[heartbeat.node]?.settings = previous?.settings
         }
         blockages[heartbeat.node] = nil
         traffic.record(heartbeat, hasJustStarted: hasJustStarted, now: now)
@@ -82,7 +82,7 @@ final class NodeMonitor {
     /// Records a heartbeat that a node's watchdog sent to report a blocked event loop. The heartbeat's other fields are
     /// stale, and the heartbeat is no evidence of liveness: the node is still considered failed after `fail_after_ms`.
     /// - Returns: whether the heartbeat was such a report.
-    func recordBlockage(_ heartbeat: Heartbeat, now: Int) -> Bool {
+    func recordIfBlockageReport(_ heartbeat: Heartbeat, now: Int) -> Bool {
         guard let condition = heartbeat.conditions?.first(where: { $0.code == .eventLoopBlocked }) else { return false }
         guard let node = store.state.members.first(where: { $0.id == heartbeat.node }),
             heartbeat.cluster == store.state.cluster,
@@ -100,7 +100,7 @@ final class NodeMonitor {
         try backendChanges.requestCompaction(of: name, view, wall: clock.wall())
     }
 
-    func setExemptNodes(_ nodes: Set<NodeID>) { detector.exemptNodes = nodes }
+    func setKnownRunningNodes(_ nodes: Set<NodeID>) { detector.knownRunningNodes = nodes }
 
     func detectFailures(now: Int) {
         for change in detector.step(now: now) { logChange(change) }
@@ -112,12 +112,12 @@ final class NodeMonitor {
     func checkLinksAndClocks(now: Int) {
         var missing: [PeerLink: Int] = [:]
         for node in store.state.members where detector.isLive(node.id) {
-            for other in reports[node.id]?.unreachable ?? [] where detector.isLive(other) {
+            for other in lastHeartbeats[node.id]?.unreachable ?? [] where detector.isLive(other) {
                 let link = PeerLink(from: node.id, to: other)
-                missing[link] = linkDownSince[link] ?? now
+                missing[link] = linksMissingSince[link] ?? now
             }
         }
-        linkDownSince = missing
+        linksMissingSince = missing
         clockMonitor.logSkewChanges(view, events: store.events)
     }
 
@@ -126,7 +126,7 @@ final class NodeMonitor {
     /// Drops the data about a node that is no longer a member.
     func forget(_ node: NodeID) {
         detector.forget(node)
-        reports[node] = nil
+        lastHeartbeats[node] = nil
         traffic.forget(node)
         clockMonitor.forget(node)
         alerts.forget(node)
@@ -138,7 +138,7 @@ final class NodeMonitor {
         switch change {
         case .failed(let node, let silentFor, let isFailing):
             let name = view.name(of: node)
-            let reasons = reports[node]?.health.reasons.joined(separator: "; ") ?? ""
+            let reasons = lastHeartbeats[node]?.health.reasons.joined(separator: "; ") ?? ""
             store.events.log(
                 .failureDetected, .warning,
                 (isFailing
@@ -161,7 +161,7 @@ final class NodeMonitor {
     func checkInvariants() -> [String] {
         let members = store.state.members.map(\.id)
         return members.filter { detector.status(of: $0) == nil }.map { "node \($0) is not monitored" }
-            + reports.keys.filter { !members.contains($0) }.sorted().map {
+            + lastHeartbeats.keys.filter { !members.contains($0) }.sorted().map {
                 "node \($0) has a report but is not a member"
             }
     }

@@ -54,7 +54,7 @@ struct NodeRegistry {
             map?.removeDropped(record.name)
         }
         if let old, !old.isRemoved {
-            let previousBackend = monitor.reports[old.id]?.backend ?? heartbeat.backend
+            let previousBackend = monitor.lastHeartbeats[old.id]?.backend ?? heartbeat.backend
             let backendChangeText =
                 previousBackend == heartbeat.backend
                 ? "" : " and the backend \(heartbeat.backend) instead of \(previousBackend)"

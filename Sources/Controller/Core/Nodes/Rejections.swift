@@ -12,7 +12,7 @@ struct Rejections {
         var process: (incarnation: UInt64, boot: UInt64, address: String)
         var rejectedAt: Int
         var loggedReasons: [String]
-        var isDuplicate: Bool
+        var isNameShared: Bool
         var isLastHeartbeatRejected = true
     }
 
@@ -24,7 +24,7 @@ struct Rejections {
     /// The rejection reason to show in the API's responses. If two processes use the name, the reason is returned even
     /// when the latest heartbeat was accepted.
     func displayedReason(_ name: String) -> String? {
-        self[name] ?? incidents[name].flatMap { $0.isDuplicate ? $0.reason : nil }
+        self[name] ?? incidents[name].flatMap { $0.isNameShared ? $0.reason : nil }
     }
 
     func wasRejected(_ name: String, after time: Int) -> Bool { incidents[name].map { $0.rejectedAt > time } ?? false }
@@ -38,7 +38,7 @@ struct Rejections {
         incidents[heartbeat.name] = Incident(
             reason: reason, process: (heartbeat.incarnation, heartbeat.boot, heartbeat.address), rejectedAt: now,
             loggedReasons: isNew ? loggedReasons + [reason] : loggedReasons,
-            isDuplicate: old.map { $0.isDuplicate || !$0.isLastHeartbeatRejected } ?? false)
+            isNameShared: old.map { $0.isNameShared || !$0.isLastHeartbeatRejected } ?? false)
         return isNew
     }
 

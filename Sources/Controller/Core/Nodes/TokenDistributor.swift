@@ -12,7 +12,7 @@ struct TokenDistributor {
     private var collectedLedger: TokenLedger?
     /// The token report of the controller process itself, if the controller is separate.
     private var controllerReport: TokenReport?
-    private var isFull = false
+    private var isLedgerFull = false
     private var nextSaveAt = Int.min
 
     init(store: StateStore) { self.store = store }
@@ -43,8 +43,8 @@ struct TokenDistributor {
         let current = ledger ?? TokenLedger()
         var merged = current.merging(report.ledger)
         if merged.digest != current.digest {
-            isFull = merged.encodedBytes > TokenLedger.maximumEncodedBytes
-            if isFull {
+            isLedgerFull = merged.encodedBytes > TokenLedger.maximumEncodedBytes
+            if isLedgerFull {
                 let revoked = Set(current.tokens.map(\.fingerprint)).intersection(merged.revoked)
                 merged = current.merging(TokenLedger(revoked: Array(revoked)))
             }
@@ -108,7 +108,7 @@ struct TokenDistributor {
         let note =
             "The latest token changes are not confirmed by \(names.joined(separator: ", ")), where revoked tokens may "
             + "still be valid"
-        return isFull ? [note, Self.fullMessage] : [note]
+        return isLedgerFull ? [note, Self.fullMessage] : [note]
     }
 
     private static let fullMessage =

@@ -5,6 +5,7 @@ import KVProtocols
 struct TrafficHistory {
     /// The values of one sample. Rates are per second, and latencies are the p99 in milliseconds.
     enum Series: Int, CaseIterable {
+        /// Rates of requests. `refused` counts rejected requests, and `unknown` counts writes with an unknown outcome.
         case writes, reads, refused, unknown
         case writeMilliseconds, readMilliseconds
         /// The fraction of the disk that is used, from 0 to 1.

@@ -34,8 +34,8 @@ struct Recovery {
     /// Why a recovery is needed, in which case the stored state must not be used for decisions; `nil` if none is
     /// needed.
     func need(_ view: ClusterView) -> RecoveryNeed? {
-        if let currentRound, currentRound.fence > 0 { return .inProgress }
-        if view.settings.mode == .standIn { return .noController }
+        if let currentRound, currentRound.fenceEpoch > 0 { return .inProgress }
+        if view.settings.mode == .standby { return .noController }
         if let conflict { return conflict }
         // If the controller has a map and its members send heartbeats, the senders from another cluster are the ones at
         // fault, and are rejected.
@@ -126,7 +126,7 @@ struct Recovery {
 
     /// The last heartbeat of a node that belongs to another cluster. `nil` unless a recovery is needed, because only
     /// then may the controller's state be the cause of the mismatch.
-    func foreignNode(_ name: String, _ view: ClusterView) -> (heartbeat: Heartbeat, at: Int)? {
+    func foreignHeartbeat(_ name: String, _ view: ClusterView) -> (heartbeat: Heartbeat, at: Int)? {
         need(view) != nil && foreignNodes.contains(name)
             ? lastHeartbeats[name].map { ($0.heartbeat, $0.receivedAt) } : nil
     }
@@ -154,7 +154,7 @@ struct Recovery {
     mutating func begin(_ request: RecoveryRequest, _ view: ClusterView) throws(ControllerError) {
         guard currentRound == nil else { throw ControllerError(.conflict, "A recovery is already in progress.") }
         currentRound = RecoveryRound(
-            request: request, cluster: try clusterToRecover(request, view), fence: 0, startedAt: view.now)
+            request: request, cluster: try clusterToRecover(request, view), fenceEpoch: 0, startedAt: view.now)
     }
 
     /// Records the node's response to the current round. If the node has not responded yet, returns a reply that
@@ -169,7 +169,7 @@ struct Recovery {
         throws(ControllerError) -> Progress
     {
         guard let round = currentRound else { throw ControllerError(.conflict, "No recovery is in progress.") }
-        guard round.isFinished(senderNames: senderNames(of: round.cluster, view), view) else { return .waiting }
+        guard round.isFinished(senderNames: senderNames(ofCluster: round.cluster, view), view) else { return .waiting }
         let vetting = Vetting(
             // Include every node that was up when the round began. A node that claims data must not drop out of the
             // plan because its heartbeats stop during the round.
@@ -178,28 +178,28 @@ struct Recovery {
         try validateResponders(round, vetting, view)
         var draft = try RecoveryDrafter(view: view, isRecoveryNeeded: !reasons(view, admission).isEmpty).draft(
             round, vetting, random: &random)
-        let emptyNodeNames: [String] = senderNames(of: 0, view)
+        let emptyNodeNames: [String] = senderNames(ofCluster: 0, view)
         for (index, node) in draft.document.nodes.enumerated()
         where node.state == .silent && emptyNodeNames.contains(node.name) {
             draft.document.nodes[index].empty = true
         }
         let advice = PlanAdvice(draft.document, round.request)
-        if round.request.isRehearsal {
+        if round.request.isDryRun {
             currentRound = nil
             draft.document.advice = advice.stepsBeforeRecovery()
             return .dryRun(draft.document)
         }
         try vetting.requireDecisions(round.request)
         try draft.check(round.request)
-        guard round.fence > 0 else {
+        guard round.fenceEpoch > 0 else {
             // The fence is so far above the highest reported epoch that no existing epoch comes close to it, not even
             // an epoch that no node reported.
             let epoch = draft.highestCounter + 1_000_000 * UInt64.random(in: 1...1_000_000, using: &random)
             currentRound = RecoveryRound(
-                request: round.request, cluster: round.cluster, fence: epoch, startedAt: view.now)
+                request: round.request, cluster: round.cluster, fenceEpoch: epoch, startedAt: view.now)
             return .waiting
         }
-        guard draft.highestCounter <= round.fence else {
+        guard draft.highestCounter <= round.fenceEpoch else {
             throw ControllerError(.conflict, "Another recovery is in progress.")
         }
         draft.document.advice = advice.stepsAfterRecovery(
@@ -208,13 +208,13 @@ struct Recovery {
     }
 
     /// Whether the nodes have been instructed to reject older maps. A failed recovery does not undo the fence.
-    var hasFenced: Bool { currentRound?.fence ?? 0 > 0 }
+    var hasFenced: Bool { currentRound?.fenceEpoch ?? 0 > 0 }
 
     /// Ends the current round. Fenced nodes reject older maps, so aborting the second round makes another recovery
     /// necessary.
     mutating func abort(_ view: ClusterView) {
-        if let currentRound, currentRound.fence > 0, conflict == nil {
-            conflict = .interrupted(nodes: senderNames(of: currentRound.cluster, view))
+        if let currentRound, currentRound.fenceEpoch > 0, conflict == nil {
+            conflict = .interrupted(nodes: senderNames(ofCluster: currentRound.cluster, view))
         }
         currentRound = nil
     }
@@ -232,7 +232,7 @@ struct Recovery {
         }.sorted { $0.heartbeat.name < $1.heartbeat.name }
     }
 
-    private func senderNames(of cluster: UInt64, _ view: ClusterView) -> [String] {
+    private func senderNames(ofCluster cluster: UInt64, _ view: ClusterView) -> [String] {
         senders(of: cluster, view).map(\.heartbeat.name)
     }
 
@@ -248,25 +248,25 @@ struct Recovery {
         let votes = Dictionary(grouping: trustedVoters.isEmpty ? voters : trustedVoters) {
             lastHeartbeats[$0]?.heartbeat.cluster ?? 0
         }
-        guard let majority = votes.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) }), majority.key != 0
+        guard let mostVoted = votes.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) }), mostVoted.key != 0
         else {
             throw ControllerError(
                 .notReady, "Cannot recover: no node with data has sent a heartbeat yet. Start one that has its data.")
         }
-        return majority.key
+        return mostVoted.key
     }
 
     private func validateResponders(_ round: RecoveryRound, _ vetting: Vetting, _ view: ClusterView)
         throws(ControllerError)
     {
         let (responses, request) = (vetting.trustedResponses, round.request)
-        let outdatedNodes: [String] = senders(of: round.cluster, view).filter {
+        let olderReleaseNodes: [String] = senders(of: round.cluster, view).filter {
             $0.standing.permits(.reportState) && $0.heartbeat.level ?? 0 < ClusterLevel.quorums
         }.map(\.heartbeat.name)
-        guard outdatedNodes.isEmpty else {
+        guard olderReleaseNodes.isEmpty else {
             throw ControllerError(
                 .conflict,
-                "Cannot recover while nodes run an older release: \(outdatedNodes.joined(separator: ", ")). Restart them "
+                "Cannot recover while nodes run an older release: \(olderReleaseNodes.joined(separator: ", ")). Restart them "
                     + "with this release, one at a time, then retry.")
         }
         for name in request.restored + request.included where round.responses[name] == nil {
@@ -303,7 +303,9 @@ struct Recovery {
         var violations = foreignNodes.filter { lastHeartbeats[$0] == nil }.sorted().map {
             "foreign node \($0) has no heartbeat"
         }
-        if let currentRound, currentRound.responses.values.contains(where: { $0.holdings.fence < currentRound.fence }) {
+        if let currentRound,
+            currentRound.responses.values.contains(where: { $0.holdings.fence < currentRound.fenceEpoch })
+        {
             violations.append("a recovery counts the response of a node that is not fenced")
         }
         return violations

@@ -11,7 +11,7 @@ struct RecoveryDrafter {
     func draft(
         _ round: RecoveryRound, _ vetting: Vetting, random: inout any RandomNumberGenerator
     ) throws(ControllerError) -> RecoveryDraft {
-        let (cluster, epoch, request) = (round.cluster, round.fence, round.request)
+        let (cluster, epoch, request) = (round.cluster, round.fenceEpoch, round.request)
         let responses = vetting.trustedResponses.values.sorted { $0.heartbeat.node < $1.heartbeat.node }
         var maps = responses.compactMap(\.holdings.map) + (vetting.map.map { [$0] } ?? [])
         if let controllerMap = view.clusterMap, view.state.cluster == cluster { maps.append(controllerMap) }
@@ -24,7 +24,7 @@ struct RecoveryDrafter {
         let plan = RecoveryPlan(
             epoch: epoch, maps: maps,
             reporters: responses.map {
-                witness($0, in: newest, isRestored: restoredFromCopy.contains($0.heartbeat.node))
+                reportingNode($0, in: newest, isRestored: restoredFromCopy.contains($0.heartbeat.node))
             }
         )
         let silentNodes = newest.nodes.filter { node in !responses.contains { $0.heartbeat.node == node.id } }
@@ -79,7 +79,7 @@ struct RecoveryDrafter {
         return draft
     }
 
-    private func witness(_ response: RecoveryRound.Response, in map: ClusterMap, isRestored: Bool)
+    private func reportingNode(_ response: RecoveryRound.Response, in map: ClusterMap, isRestored: Bool)
         -> RecoveryPlan.ReportingNode
     {
         let heartbeat: Heartbeat = response.heartbeat
@@ -89,9 +89,9 @@ struct RecoveryDrafter {
             acceptsReplicas: map.node(heartbeat.node)?.isDraining == false,
             weight: heartbeat.weight ?? PlacementNode.defaultWeight
         ).withZoneIsolation(view.settings.isolatesZones && map.level >= ClusterLevel.zoneIsolation)
-        var witness = RecoveryPlan.ReportingNode(node: node, isRestored: isRestored, holdings: response.holdings)
-        witness.wasDroppedByRecovery = Self.isLeftBehind(heartbeat, map)
-        return witness
+        var reportingNode = RecoveryPlan.ReportingNode(node: node, isRestored: isRestored, holdings: response.holdings)
+        reportingNode.wasDroppedByRecovery = Self.isLeftBehind(heartbeat, map)
+        return reportingNode
     }
 
     /// Whether the node reports that an earlier recovery has dropped it, and the report is credible. The report is

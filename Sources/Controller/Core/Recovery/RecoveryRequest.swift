@@ -6,7 +6,7 @@ public struct RecoveryRequest: Hashable, Sendable {
     /// remembers their newer state.
     public var restored: [String]
     /// Whether this is a dry run, which only reports the plan.
-    public var isRehearsal: Bool
+    public var isDryRun: Bool
     /// The names of nodes to trust although no known member lists them in its cluster map. They can become members.
     public var included: [String] = []
     /// The names of nodes whose responses and data are to be ignored.
@@ -16,9 +16,9 @@ public struct RecoveryRequest: Hashable, Sendable {
     /// The ID of the plan that the operator has read. Without it, `acceptsLoss` accepts any loss.
     public var plan: String?
 
-    public init(acceptsLoss: Bool = false, restored: [String] = [], isRehearsal: Bool = false) {
+    public init(acceptsLoss: Bool = false, restored: [String] = [], isDryRun: Bool = false) {
         self.acceptsLoss = acceptsLoss
         self.restored = restored
-        self.isRehearsal = isRehearsal
+        self.isDryRun = isDryRun
     }
 }

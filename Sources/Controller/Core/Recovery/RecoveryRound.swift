@@ -17,7 +17,7 @@ struct RecoveryRound {
     let cluster: UInt64
     /// The epoch that the nodes must persist before they respond, and below which they then reject maps. It is 0 in the
     /// first round, which changes nothing.
-    let fence: UInt64
+    let fenceEpoch: UInt64
     let startedAt: Int
     private(set) var responses: [String: Response] = [:]
 
@@ -25,7 +25,7 @@ struct RecoveryRound {
     /// node has not responded yet, and otherwise `nil`.
     mutating func stateRequest(to heartbeat: Heartbeat, as standing: Standing, _ view: ClusterView) -> HeartbeatReply? {
         guard heartbeat.cluster == cluster, heartbeat.level != nil else { return nil }
-        if let holdings = heartbeat.holdings, holdings.fence >= fence {
+        if let holdings = heartbeat.holdings, holdings.fence >= fenceEpoch {
             let record = cluster == view.state.cluster ? view.state.node(named: heartbeat.name) : nil
             let isOlder = record.map { record in
                 record.id == heartbeat.node && record.incarnation == heartbeat.incarnation
@@ -37,7 +37,7 @@ struct RecoveryRound {
             return nil
         }
         guard responses[heartbeat.name] == nil else { return nil }
-        return Self.stateRequest(to: heartbeat, cluster: cluster, fence: fence)
+        return Self.stateRequest(to: heartbeat, cluster: cluster, fence: fenceEpoch)
     }
 
     /// A heartbeat reply that requests the node's state. Nodes that understand the request ignore the rest of the

@@ -39,7 +39,8 @@ struct Vetting {
         let request: RecoveryRequest = round.request
         // Allow epochs above the plausible limit. A recovery chooses an epoch far above the highest reported one, so an
         // earlier recovery, or the first round of this one, may have exceeded that limit.
-        let ceiling: UInt64 = max(CounterRange.plausibleLimit, max(round.fence, controllerMap?.epoch ?? 0) + 1 << 32)
+        let ceiling: UInt64 = max(
+            CounterRange.plausibleLimit, max(round.fenceEpoch, controllerMap?.epoch ?? 0) + 1 << 32)
         let candidates: [String: RecoveryRound.Response] = round.responses.filter { name, response in
             request.included.contains(name)
                 || !request.excluded.contains(name) && Self.isPlausible(response, upTo: ceiling)
@@ -49,7 +50,7 @@ struct Vetting {
                 if request.included.contains(name) { return true }
                 guard let map else { return response.standing.permits(.reportState) }
                 return response.heartbeat.credential.standing(among: map.nodes).permits(.participate)
-                    && !map.isDropped(by: response.heartbeat)
+                    && !map.containsNodeDropped(by: response.heartbeat)
             }
         }
         var (trustedResponses, map): ([String: RecoveryRound.Response], ClusterMap?) = (

@@ -40,7 +40,7 @@ struct Assessment {
             memberships.contains(where: \.isJoint)
             || view.now < history.lastMapChange.since + HealthHistory.maximumMovePauseMilliseconds
         let observedFailures = ObservedFailures(view, history, health)
-        let partitionsWithFollowers: Set<PartitionID> = Set(
+        let partitionsWithSilentLeader: Set<PartitionID> = Set(
             view.heartbeats.filter { view.detector.isLive($0.key) }.values.flatMap { $0.following ?? [] })
         self.health = health
         self.observedFailures = observedFailures
@@ -51,7 +51,7 @@ struct Assessment {
             let hasTooFewMembers: Bool = membership.members.count < targetReplicaCount
             let state: PartitionsDocument.State =
                 if leaders[index] == nil, partition.hasQuorum,
-                    partitionsWithFollowers.contains(PartitionID(UInt16(index)))
+                    partitionsWithSilentLeader.contains(PartitionID(UInt16(index)))
                 {
                     .underReplicated
                 } else if leaders[index] == nil {
@@ -125,6 +125,6 @@ extension ClusterView {
         }
         return ClusterHealth(
             partitions: clusterMap?.partitions ?? [], policy: clusterMap?.unsizedPolicy ?? .standard, nodes: nodes,
-            leaders: leaders.map { $0?.forPlacement })
+            leaders: leaders.map { $0?.plannerStatus })
     }
 }

@@ -23,13 +23,13 @@ struct HealthHistory {
     /// Until this time, a configured node without a heartbeat is assumed to be a node that an operator is adding.
     let joinDeadline: Int
 
-    /// - Parameter lastMapChange: the map stored by an earlier process.
-    init(_ settings: ControllerSettings, lastMapChange: ClusterMap?, now: Int) {
+    /// - Parameter storedMap: the map stored by an earlier process.
+    init(_ settings: ControllerSettings, storedMap: ClusterMap?, now: Int) {
         leadershipGaps = LeadershipGaps(
             toleranceMilliseconds: Self.leadershipTransferMilliseconds + 2 * settings.heartbeatMilliseconds)
         replicaGaps = ReplicaGaps(toleranceMilliseconds: leadershipGaps.toleranceMilliseconds)
-        self.lastMapChange = (lastMapChange?.epoch ?? 0, now)
-        joinDeadline = lastMapChange == nil ? now : now + Self.joinTimeoutMilliseconds
+        self.lastMapChange = (storedMap?.epoch ?? 0, now)
+        joinDeadline = storedMap == nil ? now : now + Self.joinTimeoutMilliseconds
     }
 
     /// Records the current state. Call it every 100 ms.

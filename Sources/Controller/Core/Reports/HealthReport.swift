@@ -6,7 +6,7 @@ import KVProtocols
 struct HealthReport {
     let view: ClusterView
     /// The current time, in milliseconds since 1970.
-    let wall: Int
+    let wallMilliseconds: Int
     let changes: PlannedChanges
     let assessment: Assessment
     let admission: Admission
@@ -27,7 +27,7 @@ struct HealthReport {
         let unavailable = assessment.partitions.count { !$0.health.hasQuorum }
         let reasons = reasons(nodes, unavailable: unavailable)
         let verdict: HealthDocument.Verdict =
-            if recovery.need(view) != nil && view.settings.mode != .standIn || unavailable > 0
+            if recovery.need(view) != nil && view.settings.mode != .standby || unavailable > 0
                 || !view.droppedMembers.isEmpty
             {
                 .failed
@@ -48,7 +48,7 @@ struct HealthReport {
         health.reasonCodes = reasons.map(\.code)
         health.reasonNodes = reasons.map(\.node)
         let steps: [AdviceDocument] = StatusAdvice(
-            view: view, wallMilliseconds: wall, reasons: reasons, admission: admission,
+            view: view, wallMilliseconds: wallMilliseconds, reasons: reasons, admission: admission,
             alarmedNodes: health.alarm ?? [],
             divergedNodes: foreignProcesses.divergedNames(view)
         ).steps()
@@ -75,7 +75,7 @@ struct HealthReport {
     private func reasons(_ nodes: [NodeDocument], unavailable: Int) -> [Reason] {
         var reasons = splitReport.reasons() + SystemReport(view: view).reasons()
         // A node that stands in for the controller cannot know whether the missing nodes will return.
-        if view.settings.mode != .standIn {
+        if view.settings.mode != .standby {
             reasons += recovery.reasons(view, admission).map { Reason(.recoveryNeeded, $0) }
         }
         if let storageFailure {
@@ -91,21 +91,22 @@ struct HealthReport {
             // Only an active controller can accept an acknowledgement.
             let message =
                 "\(alarm.failedNodes.map(view.name).joined(separator: ", ")) failed together. Re-replication is paused"
-                + (view.settings.mode == .standIn ? "" : " until they return or you acknowledge the alarm (kv alarm)")
+                + (view.settings.mode == .standby ? "" : " until they return or you acknowledge the alarm (kv alarm)")
             reasons.append(Reason(.massFailure, message))
         }
         reasons += nodes.compactMap(problem)
         let leaderless = assessment.partitions.count(where: \.hasLostLeader)
         if leaderless > unavailable { reasons.append(Reason(.noLeader, "Partitions without a leader: \(leaderless)")) }
-        let incomplete = assessment.partitions.count(where: \.hasLostReplica)
-        if incomplete > 0 {
-            let message = "\(Wording.partitions(incomplete)) \(incomplete == 1 ? "is" : "are") under-replicated"
+        let underReplicated = assessment.partitions.count(where: \.hasLostReplica)
+        if underReplicated > 0 {
+            let message =
+                "\(Wording.partitions(underReplicated)) \(underReplicated == 1 ? "is" : "are") under-replicated"
             // The partition summary counts a partition that is both leaderless and under-replicated only as leaderless.
             let both: Int = assessment.partitions.count { $0.hasLostReplica && $0.state == .leaderless }
             reasons.append(Reason(.underReplicated, message + (both == 0 ? "" : ", including \(both) leaderless")))
         }
-        if let waiting = ShortageDocument(shortage, view) {
-            reasons.append(Reason(.waitingForSpace, waiting.text("must wait")))
+        if let shortageDocument = ShortageDocument(shortage, view) {
+            reasons.append(Reason(.waitingForSpace, shortageDocument.message("must wait")))
         }
         reasons += (linkReasons() + unstableLinkReasons()).map { Reason(.linkDown, $0) }
         return reasons + clockMonitor.skewReasons(view).map { Reason(.clockSkew, $0) }
@@ -143,19 +144,19 @@ struct HealthReport {
         var downLinks = view.downLinks()
         var reasons: [String] = []
         while !downLinks.isEmpty {
-            let targets = Dictionary(grouping: downLinks, by: \.to).max(by: Self.hasFewerLinks)
-            let sources = Dictionary(grouping: downLinks, by: \.from).max(by: Self.hasFewerLinks)
-            guard let targets, let sources else { break }
-            let groupsByTarget = targets.value.count >= sources.value.count
-            let links = groupsByTarget ? targets.value : sources.value
-            let from = groupsByTarget ? links.map(\.from) : [sources.key]
-            let to = groupsByTarget ? [targets.key] : links.map(\.to)
+            let worstTarget = Dictionary(grouping: downLinks, by: \.to).max(by: Self.hasFewerLinks)
+            let worstSource = Dictionary(grouping: downLinks, by: \.from).max(by: Self.hasFewerLinks)
+            guard let worstTarget, let worstSource else { break }
+            let groupsByTarget = worstTarget.value.count >= worstSource.value.count
+            let links = groupsByTarget ? worstTarget.value : worstSource.value
+            let from = groupsByTarget ? links.map(\.from) : [worstSource.key]
+            let to = groupsByTarget ? [worstTarget.key] : links.map(\.to)
             let addresses = to.compactMap(map.node).map { "\($0.name) at \($0.peerAddress)" }
             reasons.append(
                 "\(Wording.list(from.map(view.name))) cannot connect to \(Wording.list(addresses)). Allow peer "
                     + "traffic to \(to.count == 1 ? "that address" : "those addresses"), correct peer_advertise, or "
                     + "check the MTU")
-            downLinks.removeAll { groupsByTarget ? $0.to == targets.key : $0.from == sources.key }
+            downLinks.removeAll { groupsByTarget ? $0.to == worstTarget.key : $0.from == worstSource.key }
         }
         return reasons
     }
@@ -227,7 +228,7 @@ struct HealthReport {
 
     /// Notes about the certificates that expire within a month.
     private func certificateNotes() -> [String] {
-        let now = wall / 1_000
+        let now = wallMilliseconds / 1_000
         return view.state.members.compactMap { member in
             guard let expiry = view.heartbeats[member.id]?.certificateEnd.flatMap({ Int(exactly: $0) }),
                 expiry < now + 30 * 86_400

@@ -11,7 +11,7 @@ struct NodesReport {
     /// All members, and the configured nodes that have not joined yet, sorted by state (problems first) and then by
     /// name. O(partitions).
     func nodes() -> NodesDocument {
-        let leading = leadingCounts()
+        let leading = leaderCounts()
         var documents = view.state.members.map { document(for: $0, leading: leading) }
         for name in view.settings.nodes where !documents.contains(where: { $0.name == name }) {
             // A removed node is listed, as a problem, only while its process still sends heartbeats.
@@ -29,20 +29,20 @@ struct NodesReport {
     /// - Throws: `ControllerError.unknownNode`.
     func node(_ name: String) throws(ControllerError) -> NodeDocument {
         guard let record = view.state.members.first(where: { $0.name == name }) else {
-            guard view.isAwaited(name) else {
+            guard view.isKnownNonMember(name) else {
                 throw ControllerError(.unknownNode, "The cluster has no node named \(name).")
             }
             var response = foreignNode(name) ?? waitingNode(name)
             response.partitions = []
             return response
         }
-        var response = document(for: record, leading: leadingCounts())
+        var response = document(for: record, leading: leaderCounts())
         response.partitions =
             view.clusterMap?.partitions.enumerated().filter { $0.element.contains(record.id) }.map(\.offset) ?? []
         return response
     }
 
-    private func leadingCounts() -> [NodeID: Int] {
+    private func leaderCounts() -> [NodeID: Int] {
         view.leaders().reduce(into: [:]) { counts, leader in
             if let leader { counts[leader.node, default: 0] += 1 }
         }
@@ -51,7 +51,7 @@ struct NodesReport {
     private func waitingNode(_ name: String) -> NodeDocument {
         let rejection = rejections[name].map { Reason(.nodeRejected, $0) }
         let cause: String =
-            view.clusterMap?.dropped(named: name) == nil
+            view.clusterMap?.droppedNode(named: name) == nil
             ? "It has not sent its first heartbeat yet." : "A recovery has continued without it."
         return NodeDocument(
             name: name, state: rejection == nil ? .waiting : .failed,
@@ -67,7 +67,7 @@ struct NodesReport {
     }
 
     private func document(for record: NodeRecord, leading: [NodeID: Int]) -> NodeDocument {
-        let report = view.heartbeats[record.id]
+        let heartbeat = view.heartbeats[record.id]
         let status = view.detector.status(of: record.id)
         let replicas = view.clusterMap?.partitions.count { $0.contains(record.id) } ?? 0
         let silenceMilliseconds = max(0, view.now - (status?.lastHeartbeatAt ?? view.startedAt))
@@ -76,7 +76,7 @@ struct NodesReport {
         switch status?.condition ?? .down {
         case .down, .lost:
             state = status?.isFailing == true || rejections[record.name] != nil ? .failed : .down
-            if state == .down, report?.isStopping == true {
+            if state == .down, heartbeat?.isStopping == true {
                 reasons = [Reason(.heartbeatMissing, "It was stopped \(Wording.duration(silenceMilliseconds)) ago.")]
             } else if state == .down {
                 reasons = [
@@ -116,14 +116,14 @@ struct NodesReport {
         (response.address, response.peerAddress, response.zone) = (record.address, record.peerAddress, record.zone)
         (response.replicas, response.leading) = (replicas, leading[record.id] ?? 0)
         (response.incarnation, response.boot) = (String(record.incarnation, radix: 16), record.boot)
-        if let report {
-            (response.backend, response.version) = (report.backend, report.version)
-            (response.keys, response.bytesOnDisk) = (report.keys, report.bytesOnDisk)
-            response.describeBackend(from: report)
-            response.unflushed = report.unflushed
-            response.level = report.level
-            response.quarantines = report.corruption?.quarantines
-            response.verificationMismatches = report.corruption?.mismatches
+        if let heartbeat {
+            (response.backend, response.version) = (heartbeat.backend, heartbeat.version)
+            (response.keys, response.bytesOnDisk) = (heartbeat.keys, heartbeat.bytesOnDisk)
+            response.describeBackend(from: heartbeat)
+            response.unflushed = heartbeat.unflushed
+            response.level = heartbeat.level
+            response.quarantines = heartbeat.corruption?.quarantines
+            response.verificationMismatches = heartbeat.corruption?.mismatches
             response.lastHeartbeatMsAgo = silenceMilliseconds
         }
         return response
@@ -132,7 +132,7 @@ struct NodesReport {
     /// The document for a configured node that belongs to another cluster. `nil` unless a recovery is needed, because
     /// only then may the controller, rather than the node, have the wrong cluster identity.
     private func foreignNode(_ name: String) -> NodeDocument? {
-        guard let (heartbeat, lastHeartbeatAt) = recovery.foreignNode(name, view) else { return nil }
+        guard let (heartbeat, lastHeartbeatAt) = recovery.foreignHeartbeat(name, view) else { return nil }
         let silenceMilliseconds = max(0, view.now - lastHeartbeatAt)
         let isUp = silenceMilliseconds < view.settings.failAfterMilliseconds
         let reason =

@@ -31,11 +31,11 @@ struct ObservedFailures {
     init(_ view: ClusterView, _ history: HealthHistory, _ health: ClusterHealth) {
         let partitionCount: Int = view.clusterMap?.partitions.count ?? 0
         let all: [Series] = Self.reportedSeries(view)
-        let delays: [Series] = all.filter { $0.requests.cause == .slowCommit }
-        let delayed: Set<PartitionID> = Set(delays.flatMap(\.requests.partitions))
+        let slowCommits: [Series] = all.filter { $0.requests.cause == .slowCommit }
+        let slowCommitPartitions: Set<PartitionID> = Set(slowCommits.flatMap(\.requests.partitions))
         let failures: [Series] = all.filter {
             $0.requests.cause == .application
-                ? !delayed.isDisjoint(with: $0.requests.partitions) : $0.requests.cause != .slowCommit
+                ? !slowCommitPartitions.isDisjoint(with: $0.requests.partitions) : $0.requests.cause != .slowCommit
         }
         for period in Self.periods(of: failures) {
             guard let first = period.first?.firstAt,
@@ -45,7 +45,7 @@ struct ObservedFailures {
                 // Skip the partitions with an outage, which is reported separately.
                 let failing: [Int] = series.requests.partitions.map { Int($0.rawValue) }.filter {
                     $0 < partitionCount && health.partition($0).servesWrites
-                        && !Self.hasEnded(series, with: history.lastOutageAt[$0], view)
+                        && !Self.belongsToEndedOutage(series, lastOutageAt: history.lastOutageAt[$0], view)
                 }
                 guard !failing.isEmpty else { continue }
                 if series.requests.isWrite {
@@ -53,7 +53,7 @@ struct ObservedFailures {
                 } else {
                     failingReadPartitions.formUnion(failing)
                 }
-                activeSeries += series.requests.cause == .application ? delays : [series]
+                activeSeries += series.requests.cause == .application ? slowCommits : [series]
                 failingSince = first
             }
         }
@@ -61,7 +61,7 @@ struct ObservedFailures {
 
     /// Whether the failures belong to an outage that is over. They are still reported for a short time after the
     /// outage, in case a node is flapping.
-    private static func hasEnded(_ series: Series, with outage: Int?, _ view: ClusterView) -> Bool {
+    private static func belongsToEndedOutage(_ series: Series, lastOutageAt outage: Int?, _ view: ClusterView) -> Bool {
         // For failures with the cause `.leader` and no recorded outage, treat the controller's start as the end of an
         // outage, because an embedded controller often starts when an outage has ended.
         guard let end = outage ?? (series.requests.cause == .leader ? view.startedAt : nil) else { return false }

@@ -28,22 +28,22 @@ struct PartitionsReport {
             case .underReplicated: summary.underReplicated += 1
             default: summary.leaderless += 1
             }
-            var response = PartitionsDocument.Partition(
+            var row = PartitionsDocument.Partition(
                 partition: index, epoch: membership.epoch, members: membership.members.map(view.name),
                 previous: membership.previous?.map(view.name), leader: leader.map { view.name(of: $0.node) },
                 synced: leader.map { $0.isSynced && $0.epoch == membership.epoch } ?? false,
                 lagging: lagging.map(view.name), state: state,
                 progress: leader.flatMap { taskProgress.progress(of: index, $0) })
-            (response.reads, response.writes, response.redundancy) = (
+            (row.reads, row.writes, row.redundancy) = (
                 assessed.isReadable, assessed.isWritable, assessed.redundancy
             )
-            if !quarantined.isEmpty { response.quarantined = quarantined.map(view.name) }
+            if !quarantined.isEmpty { row.quarantined = quarantined.map(view.name) }
             let (quorum, count) = (membership.quorum ?? map.unsizedPolicy.quorum, membership.members.count)
             let quorumSizes = (write: quorum.write(of: count), read: quorum.read(of: count))
             if quorumSizes != (count / 2 + 1, count / 2 + 1) {
-                (response.writeQuorum, response.readQuorum) = (quorumSizes.write, quorumSizes.read)
+                (row.writeQuorum, row.readQuorum) = (quorumSizes.write, quorumSizes.read)
             }
-            return response
+            return row
         }
         let rank = PartitionsDocument.State.worstFirst
         list.sort { left, right in

@@ -54,9 +54,10 @@ struct PlannedChanges {
     /// Notes about planned changes in progress.
     func changeNotes(_ assessment: Assessment) -> [String] {
         // Skip the nodes that a recovery has dropped. They must not simply be started, and get separate advice.
-        var notes = view.settings.nodes.filter { isBeingAdded($0) && view.clusterMap?.dropped(named: $0) == nil }.map {
-            "\($0) is configured but has not joined yet. Start it to add it to the cluster, or run kv remove \($0)"
-        }
+        var notes = view.settings.nodes.filter { isBeingAdded($0) && view.clusterMap?.droppedNode(named: $0) == nil }
+            .map {
+                "\($0) is configured but has not joined yet. Start it to add it to the cluster, or run kv remove \($0)"
+            }
         let growing = assessment.partitions.count(where: \.isGrowing)
         if growing > 0 {
             notes.append("Adding replicas to \(Wording.partitions(growing))")

@@ -34,8 +34,8 @@ package enum PolicyForecast {
             map.partitions.map(\.members), nodes: nodes, replicas: policy.replicas,
             space: space.afterMoves(in: map.partitions))
         let planned: [Membership] = map.partitions.enumerated().map { index, old in
-            let keepsQuorum: Bool = shortage.keepsQuorum(of: index, old, policy: policy)
-            return Membership(initial: sets[index], quorum: keepsQuorum ? old.quorum : policy.quorum)
+            let keepsQuorumSizes: Bool = shortage.mustKeepQuorumSizes(of: index, old, policy: policy)
+            return Membership(initial: sets[index], quorum: keepsQuorumSizes ? old.quorum : policy.quorum)
         }
         guard let redundancy = redundancy(of: policy, sets: planned, nodes: nodes) else {
             throw ControllerError(.notReady, "The cluster has no partitions yet.")

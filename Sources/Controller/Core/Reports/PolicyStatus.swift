@@ -27,7 +27,7 @@ struct PolicyStatus {
         // A standby has no record of the last `kv policy` command, so it infers the command from a policy that differs
         // from the configuration, as a recovery does.
         let isSetByCommand: Bool =
-            view.state.policy != nil || view.settings.mode == .standIn && policy != view.settings.policy
+            view.state.policy != nil || view.settings.mode == .standby && policy != view.settings.policy
         var document = PolicyDocument(
             replicas: policy.replicas, writeQuorum: policy.write, readQuorum: policy.read,
             source: isSetByCommand ? .command : .configuration, nodes: replicaCapacity,
@@ -41,7 +41,7 @@ struct PolicyStatus {
     var unappliedNote: String? {
         let configured: ReplicationPolicy = view.settings.policy
         // A standby has no record of the last `kv policy` command, and would advise undoing that command.
-        guard let map = view.clusterMap, view.settings.mode != .standIn else { return nil }
+        guard let map = view.clusterMap, view.settings.mode != .standby else { return nil }
         if map.level < ClusterLevel.quorums, map.policy != desiredPolicy {
             return "The policy changes from \(Self.describe(map.policy)) to \(Self.describe(desiredPolicy)) when the "
                 + "upgrade is finished (kv upgrade)"

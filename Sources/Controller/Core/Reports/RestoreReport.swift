@@ -69,7 +69,7 @@ enum RestoreReport {
     }
 
     /// The partitions that are still lost after the event, which may be the end of a restore.
-    static func remainder(of lost: LostPartitions, after event: ClusterEvent) -> LostPartitions? {
+    static func remainingLosses(of lost: LostPartitions, after event: ClusterEvent) -> LostPartitions? {
         guard let end = RestoreRecord(event, action: "snapshot.restore_end"), end.isComplete, end.prefix.isEmpty else {
             return lost
         }

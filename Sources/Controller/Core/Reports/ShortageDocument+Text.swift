@@ -13,7 +13,7 @@ extension ShortageDocument {
 
     /// A message that lists the partitions and the nodes that lack space.
     /// - Parameter verb: such as `would wait`.
-    package func text(_ verb: String) -> String {
+    package func message(_ verb: String) -> String {
         let listed: String = Wording.ranges(Array(partitions.prefix(Self.maximumListed)))
         let more: String =
             partitions.count > Self.maximumListed ? " and \(partitions.count - Self.maximumListed) more" : ""

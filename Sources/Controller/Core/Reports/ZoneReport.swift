@@ -14,7 +14,7 @@ struct ZoneReport {
                 node: $0.name)
         }
         let colocatedCount: Int = countColocatedPartitions(by: \.zone)
-        guard colocatedCount > 0, !lacksZones else { return reasons }
+        guard colocatedCount > 0, !hasTooFewZones else { return reasons }
         let message: String =
             "Two replicas share a zone in \(Wording.partitions(colocatedCount)), despite isolate_zones. Rebalancing "
             + "separates them when all nodes are up"
@@ -22,11 +22,13 @@ struct ZoneReport {
         return reasons
     }
 
-    private var lacksZones: Bool { PolicyStatus(view: view).replicaCapacity < view.clusterMap?.policy.replicas ?? 0 }
+    private var hasTooFewZones: Bool {
+        PolicyStatus(view: view).replicaCapacity < view.clusterMap?.policy.replicas ?? 0
+    }
 
     func notes(_ assessment: Assessment) -> [String] {
         var notes: [String] = criticalZoneNotes(assessment)
-        if view.isolatesZones, lacksZones, case let colocatedCount = countColocatedPartitions(by: \.zone),
+        if view.isolatesZones, hasTooFewZones, case let colocatedCount = countColocatedPartitions(by: \.zone),
             colocatedCount > 0
         {
             notes.append(

@@ -26,16 +26,16 @@ struct Standby {
         var core: ControllerCore?
     }
 
-    private let host: String?
+    private let hostNodeName: String?
     private var settings: ControllerSettings
     private let clock: ControllerClock
     private var outage: ControllerOutage?
 
-    /// - Parameter host: the name of the node that runs this standby; `nil` in a separate controller.
-    init(host: String?, settings: ControllerSettings, clock: ControllerClock) {
-        self.host = host
+    /// - Parameter hostNodeName: the name of the node that runs this standby; `nil` in a separate controller.
+    init(hostNodeName: String?, settings: ControllerSettings, clock: ControllerClock) {
+        self.hostNodeName = hostNodeName
         self.settings = settings
-        self.settings.mode = .standIn
+        self.settings.mode = .standby
         self.clock = clock
     }
 
@@ -47,7 +47,7 @@ struct Standby {
         let now: Int = clock.monotonic()
         var current: ControllerOutage = currentOutage(now: now)
         current.lastHeartbeatAt[heartbeat.node] = now
-        if host == nil || heartbeat.name == host { current.confirmedAt = now }
+        if hostNodeName == nil || heartbeat.name == hostNodeName { current.confirmedAt = now }
         outage = current
         guard current.core != nil || now - current.startedAt >= Self.startDelay, let core = try core(for: status)
         else { return }
@@ -59,7 +59,7 @@ struct Standby {
     /// A read-only core, advanced to the current time; `nil` without a map, and in a node whose cluster has a separate
     /// controller.
     mutating func core(for status: SystemStatus) throws(StorageError) -> ControllerCore? {
-        guard let map = status.map, (map.system != nil) == (host != nil) else { return nil }
+        guard let map = status.map, (map.system != nil) == (hostNodeName != nil) else { return nil }
         let now: Int = clock.monotonic()
         var current: ControllerOutage = currentOutage(now: now)
         defer { outage = current }
@@ -81,7 +81,7 @@ struct Standby {
 
     /// Whether the heartbeat's sender reports that a recovery has dropped the node that runs this standby.
     private func isDropped(by heartbeat: Heartbeat, in map: ClusterMap) -> Bool {
-        heartbeat.dropped?.contains { host != nil && map.node($0)?.name == host } == true
+        heartbeat.dropped?.contains { hostNodeName != nil && map.node($0)?.name == hostNodeName } == true
     }
 
     private func currentOutage(now: Int) -> ControllerOutage {
@@ -97,11 +97,11 @@ struct Standby {
         // The maximum time between two heartbeats from a node that is searching for a controller. A search takes up to
         // 2 s, and tries only eight of the nodes that do not replicate the controller's state.
         let maximumHeartbeatGap: Int = (2_000 + 2 * settings.heartbeatMilliseconds) * (1 + map.nodes.count / 8)
-        let hostID: NodeID? = host.flatMap { map.node(named: $0)?.id }
+        let hostID: NodeID? = hostNodeName.flatMap { map.node(named: $0)?.id }
         let runningNodes: Set<NodeID> = Set(
             map.nodes.map(\.id).filter { $0 == hostID || status.connectedPeers.contains($0) })
         return StandbyContext(
-            host: host, leader: status.leader, runningNodes: runningNodes,
+            hostNodeName: hostNodeName, leader: status.leader, runningNodes: runningNodes,
             nodesWithoutHeartbeat: runningNodes.filter { node in
                 outage.lastHeartbeatAt[node].map { now - $0 > maximumHeartbeatGap } ?? true
             })
@@ -111,7 +111,7 @@ struct Standby {
 /// The information that a `Standby`'s process has in addition to heartbeats.
 struct StandbyContext {
     /// The name of the node that runs the standby; `nil` in a separate controller.
-    let host: String?
+    let hostNodeName: String?
     /// The node that is elected as the controller but does not respond, if any.
     let leader: NodeID?
     /// The node that runs the standby, and the peers to which that node has a link.

@@ -19,7 +19,7 @@ package actor StandbyController {
         host: String?, settings: ControllerSettings, watching controllerExecutor: QueueExecutor, logger: Logger,
         status: @escaping @Sendable () -> SystemStatus
     ) {
-        standby = Standby(host: host, settings: settings, clock: .system)
+        standby = Standby(hostNodeName: host, settings: settings, clock: .system)
         self.controllerExecutor = controllerExecutor
         self.logger = logger
         self.status = status

@@ -16,13 +16,13 @@ struct StandbyReport {
 
     /// The nodes that appear to be running, but whose state is unknown.
     private var nodesWithoutHeartbeat: [NodeID] {
-        guard standbyContext.host == nil else { return standbyContext.nodesWithoutHeartbeat.sorted() }
+        guard standbyContext.hostNodeName == nil else { return standbyContext.nodesWithoutHeartbeat.sorted() }
         return view.state.members.map(\.id).filter { view.detector.isLive($0) && view.heartbeats[$0] == nil }
     }
 
     /// Whether enough replicas of the controller's state are running, so that the operator must fix their disks or
     /// links rather than bring nodes back. Always `true` for a separate controller.
-    var needsOnlyRepair: Bool {
+    var hasEnoughRunningReplicas: Bool {
         guard let system = view.clusterMap?.system else { return true }
         let live: [NodeID] = system.everyone.filter {
             view.detector.isLive($0) || view.blockedEventLoopCondition(of: $0) != nil
@@ -36,7 +36,7 @@ struct StandbyReport {
             return Reason(
                 .controllerStorageFailed, "The controller is blocked, so re-replication is paused. Check its disk")
         }
-        guard !needsOnlyRepair else {
+        guard !hasEnoughRunningReplicas else {
             return Reason(
                 .noController,
                 "No controller is active, because none can save its state or be reached. Re-replication is paused. "
@@ -54,7 +54,8 @@ struct StandbyReport {
     /// If some nodes appear to be down, a note that this is only the view of the node that runs the standby. No node
     /// can distinguish the failure of its peers from its own isolation.
     var notes: [String] {
-        guard let host = standbyContext.host, view.state.members.contains(where: { !view.detector.isLive($0.id) })
+        guard let host = standbyContext.hostNodeName,
+            view.state.members.contains(where: { !view.detector.isLive($0.id) })
         else {
             return []
         }
@@ -73,7 +74,7 @@ struct StandbyReport {
         let names: [String] = nodesWithoutHeartbeat.map(view.name)
         guard !names.isEmpty, view.droppedMembers.isEmpty else { return }
         let noControllerReason: Reason =
-            standbyContext.host.map {
+            standbyContext.hostNodeName.map {
                 Reason(.noController, "\($0) cannot reach the controller. Check its links, or query another node")
             } ?? reason
         let partialViewReason = Reason(

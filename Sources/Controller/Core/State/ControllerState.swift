@@ -32,6 +32,7 @@ struct ControllerState: Hashable, Sendable, Codable {
     var policy: ReplicationPolicy?
     /// The configured policy at the time of `kv policy`, so that a later edit of the file is detected.
     var overriddenPolicy: ReplicationPolicy?
+    /// The partitions whose data was lost in a recovery, until a restore covers them.
     var lost: LostPartitions?
 
     /// The record with this name, even if the node was removed.

@@ -15,8 +15,8 @@ struct StateInvariants {
         require(Set(state.nodes.map(\.name)).count == state.nodes.count, "two nodes share a name")
         require(state.nodes.allSatisfy { $0.id.rawValue < state.nextNode }, "a node ID was never reserved")
         for work in state.work {
-            let duplicates = state.work.count { $0.kind == work.kind && $0.node == work.node }
-            require(duplicates == 1, "the \(work.kind) of node \(work.node) is tracked twice")
+            let occurrenceCount = state.work.count { $0.kind == work.kind && $0.node == work.node }
+            require(occurrenceCount == 1, "the \(work.kind) of node \(work.node) is tracked twice")
         }
         guard let map else { return violations }
         require(map.cluster == state.cluster, "the map belongs to another cluster")
@@ -41,9 +41,9 @@ struct StateInvariants {
             require(new.epoch > old.epoch, "partition \(index) changed without a higher epoch")
             guard new.epoch == old.epoch + 1 else { continue }
             require(isolation.allows(new.members, after: old), "partition \(index) got a second replica in a zone")
-            let base = Set(new.previous ?? new.members)
+            let membersBeforeMove = Set(new.previous ?? new.members)
             require(
-                base == Set(old.previous ?? old.members) || base == Set(old.members),
+                membersBeforeMove == Set(old.previous ?? old.members) || membersBeforeMove == Set(old.members),
                 "partition \(index) changed its replicas without a joint membership")
         }
         return violations

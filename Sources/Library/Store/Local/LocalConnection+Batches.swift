@@ -55,11 +55,11 @@ extension LocalConnection {
         await BatchRunner(timeout: timeout, send: send).run(try operations.map(ValidatedOperation.init))
     }
 
-    private func send(_ items: [ValidatedOperation], _ attempts: inout RetryBudget) async throws(StoreError)
+    private func send(_ items: [ValidatedOperation], _ retryBudget: inout RetryBudget) async throws(StoreError)
         -> [BatchResult]
     {
         let isWrite = items.contains { $0.isWrite }
-        return try await retrying(isWrite: isWrite, &attempts) { attempt throws(StoreError) in
+        return try await retrying(isWrite: isWrite, &retryBudget) { attempt throws(StoreError) in
             let operations = items.map(\.operation)
             let results: [BatchRun.Result] = try await attempt.listener.call(isWrite: isWrite, within: attempt.timeout)
             {

@@ -34,7 +34,7 @@ struct LocalConnection: StoreConnection {
     let frontEnd: LocalFrontEnd
     let timeout: Duration
 
-    var holderCounter: LockAndSessionCounter? { frontEnd.holders }
+    var holderCounter: LockAndSessionCounter? { frontEnd.holderCounter }
 
     func with(timeout: Duration) -> LocalConnection { LocalConnection(frontEnd: frontEnd, timeout: timeout) }
 

@@ -20,17 +20,18 @@ final class LocalFrontEnd: NodeHost {
     private static let bootstrapHint =
         "a new cluster needs all its nodes running, with the same members in the same order"
 
-    let hasNoPredecessor: Bool
+    let hasNoEarlierCluster: Bool
+    /// The node's request to leave its cluster.
     let departure = DepartureRequest()
     /// Counts the running calls of `withLock` and `withSession`, for which a stopping node waits.
-    let holders = LockAndSessionCounter()
+    let holderCounter = LockAndSessionCounter()
     private let nodeName: String
     private let state = Mutex(State())
     private let isStopping = Atomic(false)
 
-    init(nodeName: String, hasNoPredecessor: Bool) {
+    init(nodeName: String, hasNoEarlierCluster: Bool) {
         self.nodeName = nodeName
-        self.hasNoPredecessor = hasNoPredecessor
+        self.hasNoEarlierCluster = hasNoEarlierCluster
     }
 
     /// The listener of the node's current run; `nil` unless the node is serving.

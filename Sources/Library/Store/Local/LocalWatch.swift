@@ -15,7 +15,7 @@ extension LocalConnection {
         let after: WatchCursor?
         do { after = try WatchPositionReporter.parseCursor(position) } catch { throw StoreError(error, isWrite: false) }
         let request =
-            target.isKey
+            target.isExactKey
             ? WatchRequest(
                 key: try Arguments.validatedKey(target.keyOrPrefix), values: target.includesValues, after: after)
             : WatchRequest(prefix: Array(target.keyOrPrefix.utf8), values: target.includesValues, after: after)
@@ -97,25 +97,26 @@ private final class LocalWatch: WatchSource {
 
     private static func deliver(_ admitted: AdmittedWatch, _ target: WatchTarget, to queue: WatchQueue) async {
         var positions = WatchPositionReporter(
-            admitted.makeIDs(for: LocalConnection.hostGrant), heartbeatInterval: target.heartbeat ?? .seconds(1))
+            admitted.makeIDEncoder(for: LocalConnection.hostGrant), heartbeatInterval: target.heartbeat ?? .seconds(1))
         var failure: (any Error)?
         do {
             try await admitted.run { watchReport in
                 var items = watchReport.changes.indices.map { item(watchReport, $0, values: target.includesValues) }
                 var bytes = watchReport.changes.reduce(0) { $0 + $1.key.bytes.count + ($1.record.value?.count ?? 0) }
-                if let mark = positions.positionEvent(after: watchReport) {
+                if let positionEvent = positions.positionEvent(after: watchReport) {
                     items.append(
-                        mark.isReset
-                            ? .reset(position: mark.id) : .heartbeat(position: mark.id, isBehind: mark.isBehind))
-                    bytes += mark.id?.utf8.count ?? 0
+                        positionEvent.isReset
+                            ? .reset(position: positionEvent.id)
+                            : .heartbeat(position: positionEvent.id, isBehind: positionEvent.isBehind))
+                    bytes += positionEvent.id?.utf8.count ?? 0
                 }
                 if !items.isEmpty { await queue.add(items, dataBytes: bytes) }
             }
         } catch {
             failure = error
         }
-        if let mark = positions.finalPositionEvent() {
-            await queue.add([.heartbeat(position: mark.id, isBehind: true)], dataBytes: 0)
+        if let positionEvent = positions.finalPositionEvent() {
+            await queue.add([.heartbeat(position: positionEvent.id, isBehind: true)], dataBytes: 0)
         }
         queue.finish(throwing: failure)
     }

@@ -27,7 +27,7 @@ package protocol ApplicationGateway: Sendable {
 
     /// Checks whether this node is cut off: it has lacked the cluster map, or the links to too many replicas of the
     /// key's partition, for longer than a node takes to start. `completion` may run on any thread.
-    func checkIfCutOff(to key: Key, completion: @escaping @Sendable (_ isCutOff: Bool) -> Void)
+    func checkIfCutOff(fromReplicasOf key: Key, completion: @escaping @Sendable (_ isCutOff: Bool) -> Void)
 }
 
 extension Node: ApplicationGateway {
@@ -47,8 +47,8 @@ extension Node: ApplicationGateway {
         }
     }
 
-    package func checkIfCutOff(to key: Key, completion: @escaping @Sendable (Bool) -> Void) {
-        if !core.put(.report { [self] in completion(isCutOff($0, from: key)) }) { completion(false) }
+    package func checkIfCutOff(fromReplicasOf key: Key, completion: @escaping @Sendable (Bool) -> Void) {
+        if !core.enqueue(.report { [self] in completion(isCutOff($0, from: key)) }) { completion(false) }
     }
 
     private func isCutOff(_ report: CoreReport, from key: Key) -> Bool {

@@ -52,7 +52,7 @@ final class Applications {
 
     /// Stops the applications whose leadership has ended, and lets the others do their pending work.
     func advance() {
-        replicas.expirations.sweep(now: context.now)
+        replicas.expirationLog.sweep(now: context.now)
         guard !running.isEmpty else { return }
         stop { !$0.isCurrent }
         for entry in running {

@@ -19,7 +19,7 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
     private let mailbox: ApplicationWorker.Mailbox?
     private var worker: ApplicationWorker?
     private var hasEnded = false
-    private var closingSince: UInt64?
+    private var steppingDownSince: UInt64?
     private var isDelayingTransfer = false
     private var isWorkerFailureLogged = false
     /// Creates the worker thread. Tests replace this with a factory that fails.
@@ -52,11 +52,11 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
         // Reject the application's queued operations now. The state machine would also reject them, but only after a
         // prefetch, which would delay the leadership transfer.
         if isSteppingDown { operations.rejectQueued(ofApplicationIn: partition) }
-        closingSince = isSteppingDown ? closingSince ?? now : nil
-        let shouldDelay = isRequested && now < (closingSince ?? now) + Self.maximumDelayMilliseconds
+        steppingDownSince = isSteppingDown ? steppingDownSince ?? now : nil
+        let shouldDelay = isRequested && now < (steppingDownSince ?? now) + Self.maximumDelayMilliseconds
         guard exchange(&isDelayingTransfer, with: shouldDelay) != shouldDelay else { return }
-        replica.delayClosing(shouldDelay)
-        guard !shouldDelay, closingSince.take() != nil else { return }
+        replica.delayStepDown(shouldDelay)
+        guard !shouldDelay, steppingDownSince.take() != nil else { return }
         // Tick now, because the application may be busy again by the next regular tick.
         replicas.step(partition, .tick)
         hasNewOutcomes = true
@@ -101,13 +101,13 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
         return operationTimeout + UInt64(bytes / Operation.minimumBytesPerMillisecond)
     }
 
-    func suspendExpiry(of prefix: [UInt8]) { replicas.expiries.holds.hold(prefix, at: context.wallTime) }
-    func resumeExpiry(of prefix: [UInt8]) { replicas.expiries.holds.release(prefix) }
+    func suspendExpiry(of prefix: [UInt8]) { replicas.expiryQueue.holds.hold(prefix, at: context.wallTime) }
+    func resumeExpiry(of prefix: [UInt8]) { replicas.expiryQueue.holds.release(prefix) }
 
-    func takeExpirations(tagged tag: [UInt8]) -> [Expiration] { replicas.expirations.take(tag) }
-    var droppedExpirationCount: UInt64 { replicas.expirations.droppedCount }
+    func takeExpirations(tagged tag: [UInt8]) -> [Expiration] { replicas.expirationLog.take(tag) }
+    var droppedExpirationCount: UInt64 { replicas.expirationLog.droppedCount }
 
-    var isSteppingDown: Bool { replicas[partition]?.machine.isClosing == true }
+    var isSteppingDown: Bool { replicas[partition]?.machine.isSteppingDown == true }
     var endedLeadership: EndedLeadership? {
         replicas[partition]?.machine.lastEndedLeadership.flatMap { $0.ballot == ballot ? $0 : nil }
     }

@@ -46,6 +46,7 @@ final class ClusterState {
     private(set) var controllerRejection: String?
     /// A journal position that a peer remembers, but that this data directory does not contain. It proves a rollback.
     private var rollbackEvidence: JournalMark?
+    /// The evidence that a recovery has dropped this node from the cluster. It may no longer apply; see `leftBehind`.
     private var dropEvidence: LeftBehind?
     private var lastServed: LastServed?
 
@@ -65,10 +66,13 @@ final class ClusterState {
     var isRolledBack: Bool { rollbackEvidence?.belongs(to: identity) == true }
     /// Why the controller or a peer rejected this node; `nil` if none did. A rejected node does not vote.
     var rejectionReason: String? {
-        controllerRejection ?? (isRolledBack ? Self.rollbackReason : leftBehind == nil ? nil : Self.leftBehindReason)
+        controllerRejection
+            ?? (isRolledBack ? Self.rollbackReason : applicableDropEvidence == nil ? nil : Self.leftBehindReason)
     }
     /// The evidence that a recovery has dropped this node from the cluster, if that evidence still applies.
-    var leftBehind: LeftBehind? { dropEvidence?.applies(for: me, map: map, fence: fence) == true ? dropEvidence : nil }
+    var applicableDropEvidence: LeftBehind? {
+        dropEvidence?.applies(for: me, map: map, fence: fence) == true ? dropEvidence : nil
+    }
     var lastServedBoot: UInt64? { lastServed?.node == me ? lastServed?.boot : nil }
     var isMapDurable: Bool { context.storage.durable >= mapJournalPosition }
 
@@ -93,7 +97,7 @@ final class ClusterState {
     /// - Parameter witness: the member that reported the recovery; `nil` for a separate controller.
     func recordDrop(by witness: NodeID?, wasServing: Bool) -> Bool {
         let evidence = LeftBehind(node: me, witness: witness, mapEpoch: map?.epoch ?? 0, wasServing: wasServing)
-        guard leftBehind == nil || wasServing && leftBehind?.wasServing == false,
+        guard applicableDropEvidence == nil || wasServing && applicableDropEvidence?.wasServing == false,
             evidence.applies(for: me, map: map, fence: fence)
         else { return false }
         dropEvidence = evidence

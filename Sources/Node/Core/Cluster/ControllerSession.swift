@@ -9,8 +9,8 @@ final class ControllerSession: Sendable {
     private struct State {
         var trust = ControllerTrust()
         var position: StartPosition
-        var objection: ControllerTrust.DistrustReason?
-        var distrustReason: String?
+        var distrustCause: ControllerTrust.DistrustReason?
+        var distrustMessage: String?
         var rejoinReason: String?
         /// The ID of the controller that must be sent this node's `Holdings`; 0 means the next controller that
         /// responds.
@@ -37,7 +37,7 @@ final class ControllerSession: Sendable {
     }
 
     /// Why the controller's last reply was ignored, as a human-readable sentence.
-    var distrustReason: String? { state.locked { $0.distrustReason } }
+    var distrustMessage: String? { state.locked { $0.distrustMessage } }
 
     /// Why this node must restart with an empty data directory; `nil` if it need not.
     var rejoinReason: String? { state.locked { $0.rejoinReason } }
@@ -55,14 +55,14 @@ final class ControllerSession: Sendable {
             if let ballot = reply.ballot, ballot != .zero {
                 let isForeign = reply.cluster != cluster
                 guard isForeign || state.trust.acceptBallot(ballot, now: now) else { return (false, nil) }
-            } else if let number = reply.controller {
-                state.trust.recordResponse(number, now: now)
+            } else if let controllerID = reply.controller {
+                state.trust.recordResponse(controllerID, now: now)
             }
-            let objection = state.trust.distrustReason(to: reply, cluster: cluster, epoch: epoch)
-            let hasObjectionChanged = objection != state.objection
-            state.objection = objection
-            state.distrustReason = objection?.explanation(cluster: cluster, epoch: epoch)
-            return (objection == nil, hasObjectionChanged ? state.distrustReason : nil)
+            let distrustCause = state.trust.distrustReason(for: reply, cluster: cluster, epoch: epoch)
+            let hasCauseChanged = distrustCause != state.distrustCause
+            state.distrustCause = distrustCause
+            state.distrustMessage = distrustCause?.explanation(cluster: cluster, epoch: epoch)
+            return (distrustCause == nil, hasCauseChanged ? state.distrustMessage : nil)
         }
     }
 
@@ -116,7 +116,7 @@ final class ControllerSession: Sendable {
         }
         if let cached { return cached.isEmpty ? nil : cached }
         // Only startup adds such directories, so the data directory, which may have many entries, is listed only once.
-        let found = directory.setAsideDirectories(of: state.locked { $0.oldDataPaths })
+        let found = directory.setAsideDirectories(among: state.locked { $0.oldDataPaths })
         state.locked { $0.oldDataPaths = found }
         return found.isEmpty ? nil : found
     }

@@ -37,13 +37,13 @@ struct ControllerTrust: Sendable {
 
     /// Records which controller process responded. A new ID means a restarted controller. An ID that reappears after a
     /// different ID means that two controllers are running.
-    mutating func recordResponse(_ number: UInt64, now: UInt64) {
+    mutating func recordResponse(_ controllerID: UInt64, now: UInt64) {
         responders.removeAll { now >= $0.at + Self.silenceTimeoutMilliseconds }
-        if let index = responders.firstIndex(where: { $0.number == number }) {
+        if let index = responders.firstIndex(where: { $0.number == controllerID }) {
             if index < responders.count - 1 { hasTwoControllers = true }
             responders.remove(at: index)
         }
-        responders.append((number, now))
+        responders.append((controllerID, now))
         if responders.count == 1 { hasTwoControllers = false }
         if responders.count > Self.maximumResponders { responders.removeFirst() }
     }
@@ -52,7 +52,7 @@ struct ControllerTrust: Sendable {
     /// - Parameters:
     ///   - cluster: the node's cluster; 0 while the node belongs to no cluster, or holds no cluster's data.
     ///   - epoch: the lowest acceptable map epoch.
-    func distrustReason(to reply: HeartbeatReply, cluster: UInt64, epoch: UInt64) -> DistrustReason? {
+    func distrustReason(for reply: HeartbeatReply, cluster: UInt64, epoch: UInt64) -> DistrustReason? {
         if hasTwoControllers { return .twoControllers }
         guard cluster != 0 else { return nil }
         if reply.cluster != cluster { return .otherCluster(reply.cluster) }

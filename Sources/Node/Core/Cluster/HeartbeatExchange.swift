@@ -86,7 +86,9 @@ struct HeartbeatExchange: Sendable {
         if reply.isRelay == true { return reply.cluster == cluster.identity.cluster ? .accepted : .ignored }
         // A node that was removed from the cluster can run a recovery of its own. That recovery must not stop this
         // node.
-        if reply.isDropped == true, let host = reply.ballot?.node, cluster.map?.node(host) == nil { return .ignored }
+        if reply.isDropped == true, let controllerNode = reply.ballot?.node, cluster.map?.node(controllerNode) == nil {
+            return .ignored
+        }
         // Once the cluster uses an embedded controller, a reply without a ballot comes from a separate controller that
         // runs on an old copy of its data directory, made before that controller was retired.
         guard reply.ballot != nil || cluster.map?.system == nil, trusts(reply, core) else { return .ignored }
@@ -102,8 +104,8 @@ struct HeartbeatExchange: Sendable {
             return .wait(Self.recoveryIntervalMilliseconds)
         }
         // A controller that is unaware of a recovery learns from the holdings why its maps are rejected.
-        if let epoch = reply.mapEpoch, epoch < cluster.fence, let number = reply.controller {
-            session.scheduleHoldings(to: number)
+        if let epoch = reply.mapEpoch, epoch < cluster.fence, let controllerID = reply.controller {
+            session.scheduleHoldings(to: controllerID)
         }
         switch reply.verdict {
         case .welcome:

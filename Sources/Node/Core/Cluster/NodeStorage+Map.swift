@@ -15,7 +15,7 @@ extension NodeStorage {
     static let mapHeaderKey = "map"
     private static let partBytes = 512 << 10
 
-    static func partKey(_ set: Int, _ part: Int) -> String { "map_\(set)_\(part)" }
+    static func mapPartKey(_ set: Int, _ part: Int) -> String { "map_\(set)_\(part)" }
 
     /// Stores the map, which becomes durable with the next commit. O(partitions).
     func saveMap(_ map: ClusterMap) throws {
@@ -24,7 +24,8 @@ extension NodeStorage {
         let set = old.map { 1 - $0.set } ?? 0
         var parts = 0
         for start in stride(from: 0, to: bytes.count, by: Self.partBytes) {
-            saveNodeMetadata(Self.partKey(set, parts), Array(bytes[start..<min(start + Self.partBytes, bytes.count)]))
+            saveNodeMetadata(
+                Self.mapPartKey(set, parts), Array(bytes[start..<min(start + Self.partBytes, bytes.count)]))
             parts += 1
         }
         saveNodeMetadata(
@@ -47,7 +48,7 @@ extension NodeStorage {
     func savedMap(partitions: Int) throws -> ClusterMap? {
         guard let header = try loadMapHeader() else { return nil }
         var bytes: [UInt8] = []
-        for part in 0..<header.parts { bytes += try node(Self.partKey(header.set, part)) ?? [] }
+        for part in 0..<header.parts { bytes += try node(Self.mapPartKey(header.set, part)) ?? [] }
         guard bytes.count == header.bytes else {
             throw Self.corruptMapError("\(bytes.count) bytes instead of \(header.bytes)")
         }
@@ -79,7 +80,7 @@ extension NodeStorage {
     }
 
     private func deleteParts(_ header: MapHeader) {
-        for part in 0..<header.parts { saveNodeMetadata(Self.partKey(header.set, part), nil) }
+        for part in 0..<header.parts { saveNodeMetadata(Self.mapPartKey(header.set, part), nil) }
     }
 
     private static func corruptMapError(_ cause: String) -> StorageError {

@@ -28,7 +28,7 @@ extension NodeStorage {
         stored.lastServed = try loadMetadata(ClusterState.LastServed.self, ClusterState.lastServedMetadataKey)
         stored.peerMarks = try loadMetadata([JournalMark].self, PeerMarks.metadataName) ?? []
         stored.history = try loadMetadata(JournalHistory.self, RollbackGuard.historyName) ?? JournalHistory()
-        stored.history.recordStart(boot: identity.boot, nonce: newIncarnation, found: durable)
+        stored.history.recordStart(boot: identity.boot, nonce: newIncarnation, journalPosition: durable)
         stored.system = try SystemImage(from: self, isExpected: stored.map?.system != nil)
         saveNodeMetadata(ClusterState.identityMetadataKey, try Array(JSONEncoder.sortedKeys.encode(identity)))
         commit()

@@ -9,7 +9,7 @@ struct CoreReporter {
 
     mutating func report(on core: NodeCore) -> CoreReport {
         let (storage, cluster, allReplicas) = (core.context.storage, core.cluster, core.replicas.all)
-        let members = allReplicas.filter { $0.machine.isMember }
+        let memberReplicas = allReplicas.filter { $0.machine.isMember }
         let statistics = readStatistics(core.context)
         core.disk.monitor.checkReserves(missingBytes: statistics?.missingReserveBytes ?? 0)
         // An idle node calls its backend only for statistics, so only that call can reveal an outage.
@@ -28,8 +28,11 @@ struct CoreReporter {
             corruptRecordCount: corruptRecordCount,
             repairedRecordCount: allReplicas.reduce(0) { $0 + $1.store.repairedRecordCount },
             lastScrub: core.integrityChecker.lastScrub,
-            replicaCount: members.count, leaderlessReplicaCount: members.count { $0.machine.leader == nil },
-            ledPartitions: members.compactMap { Self.leadershipReport($0, statistics, replicas: members.count) },
+            replicaCount: memberReplicas.count,
+            leaderlessReplicaCount: memberReplicas.count { $0.machine.leader == nil },
+            ledPartitions: memberReplicas.compactMap {
+                Self.leadershipReport($0, statistics, replicaCount: memberReplicas.count)
+            },
             leaders: core.replicas.partitions.map(core.operations.leader),
             connectedPeers: core.peers.connected.sorted(),
             isShuttingDown: core.shutdown.hasBegun, pendingOperationCount: core.operations.count,
@@ -37,12 +40,12 @@ struct CoreReporter {
             traffic: core.operations.traffic, storageHealth: Self.storageHealth(core),
             systemLeadership: core.systemReplica.leadership,
             latency: storage.latency, backupScanCount: allReplicas.reduce(0) { $0 + $1.machine.activeBackups },
-            quarantineFollowUp: core.integrityChecker.followUp, leftBehind: cluster.leftBehind,
+            quarantineFollowUp: core.integrityChecker.followUp, leftBehind: cluster.applicableDropEvidence,
             servedBoot: cluster.lastServedBoot,
-            isServing: cluster.leftBehind?.wasServing ?? core.isServing,
+            isServing: cluster.applicableDropEvidence?.wasServing ?? core.isServing,
             failedRequests: core.operations.outcomeMonitor.report(),
             unstablePeers: core.peers.flappingDetector.unstablePeers(now: core.context.now),
-            partitionsWithSilentLeader: Self.partitionsWithSilentLeader(members, core.peers))
+            partitionsWithSilentLeader: Self.partitionsWithSilentLeader(memberReplicas, core.peers))
     }
 
     /// Returns the node's map and replicas, for a recovery of the cluster.
@@ -83,7 +86,7 @@ struct CoreReporter {
         }
     }
 
-    private static func leadershipReport(_ replica: LocalReplica, _ statistics: StorageStatistics?, replicas: Int)
+    private static func leadershipReport(_ replica: LocalReplica, _ statistics: StorageStatistics?, replicaCount: Int)
         -> Heartbeat
         .Leading?
     {
@@ -93,9 +96,9 @@ struct CoreReporter {
             synced: replica.machine.isSynced, lagging: replica.machine.lagging)
         if let walk = replica.machine.walk {
             leading.progress = Heartbeat.Progress(
-                passed: replica.store.walkCount.keyCount(passedBy: walk), walk: walk,
+                passed: replica.store.walkProgress.keyCount(passedBy: walk), walk: walk,
                 nodeKeys: statistics?.backend.keys ?? 0, nodeBytes: statistics?.backend.bytesOnDisk ?? 0,
-                partitions: replicas)
+                partitions: replicaCount)
         }
         return leading
     }
@@ -127,7 +130,7 @@ struct CoreReporter {
             isBufferFull: core.context.storage.isOverLimit,
             corruption: CorruptionReport(
                 quarantined: quarantined, quarantines: core.integrityChecker.quarantineCount,
-                mismatches: core.replicas.all.reduce(0) { $0 + $1.machine.mismatches }),
+                mismatches: core.replicas.all.reduce(0) { $0 + $1.machine.verificationMismatchCount }),
             isRebuilding: quarantined.contains {
                 core.operations.leader(of: $0).map(core.peers.connected.contains) == true
             })

@@ -18,7 +18,7 @@ final class CoreWatchdog: Sendable {
     private let state = Mutex(State())
 
     /// The core's last report, updated with how long the core has been blocked; `nil` while the core responds.
-    var blockedReport: CoreReport? {
+    var reportIfBlocked: CoreReport? {
         state.locked { state in
             guard let since = state.blockedSince, var report = state.lastReport else { return nil }
             report.storageHealth.blockedMilliseconds = Clocks.monotonicMilliseconds() - since
@@ -40,7 +40,7 @@ final class CoreWatchdog: Sendable {
             tasks.addTask { await self.watch(logger, whileBlocked) }
             return await core.perform(body)
         }
-        if blockedReport != nil { logger.notice("event loop resumed") }
+        if reportIfBlocked != nil { logger.notice("event loop resumed") }
         state.locked { $0.blockedSince = nil }
         return value
     }
@@ -54,7 +54,7 @@ final class CoreWatchdog: Sendable {
                 logger.error("event loop blocked, probably in a backend read: check the disk")
                 state.locked { $0.blockedSince = since }
             }
-            if let report = blockedReport { await whileBlocked(report) }
+            if let report = reportIfBlocked { await whileBlocked(report) }
         }
     }
 }

@@ -104,7 +104,7 @@ final class DiskState {
         var write = SpacePolicy.Write(
             operation.freesSpace
                 ? .deletes : isReclaimNoteWrite ? .reclaimNotes : operation.isRemoval ? .removals : .values,
-            bytes: operation.storedBytes)
+            bytes: operation.journalBytes)
         write.isBlockedByPeers =
             !fullNoticeTimes.isEmpty && !isReclaimNoteWrite && !fullPeersAccept(operation)
             && lacksQuorumWithSpace(in: membership(), ignoring: write.kind == .removals ? peersAcceptingRemovals : [])
@@ -138,7 +138,7 @@ final class DiskState {
 
     /// Whether there is no space to store the message's records. The sender resends such a message later.
     func isTooFull(for message: Message) -> Bool {
-        guard let bytes = message.storedBytes else { return false }
+        guard let bytes = message.journalBytes else { return false }
         let decision = policy(for: bytes).decide(asFollower: bytes)
         // No flush will free enough space, so the leader and the operator must be notified.
         if decision == .full, !storage.acceptsDeletesOnly { storage.recordOversizedWrite(of: bytes) }
@@ -151,7 +151,7 @@ final class DiskState {
         switch message {
         case .copy, .copyAll:
             return membership()?.withoutAddedMembers([cluster.me]) != nil
-                && !storage.hasSpaceForMove(ofBytes: message.storedBytes ?? 0)
+                && !storage.hasSpaceForMove(ofBytes: message.journalBytes ?? 0)
         default:
             return false
         }
@@ -164,7 +164,7 @@ final class DiskState {
     }
 
     private func policy(for bytes: Int) -> SpacePolicy {
-        if bytes > Self.largeWriteUnits * storage.reserveUnit { measureSpace() }
+        if bytes > Self.largeWriteUnits * storage.reserveUnitBytes { measureSpace() }
         return storage.spacePolicy(for: bytes)
     }
 
@@ -182,7 +182,7 @@ final class DiskState {
         // `copyAll` belongs to a repair, and no commit waits for a repair.
         if case .copyAll = message { return false }
         guard rejectsWrites, !storage.isJournalBlocked, !monitor.isJournalStalled,
-            let bytes = message.storedBytes, let membership = membership(), let policy = cluster.map?.unsizedPolicy
+            let bytes = message.journalBytes, let membership = membership(), let policy = cluster.map?.unsizedPolicy
         else { return false }
         removeExpiredNotices()
         let withSpace = membership.everyone.filter { peers.connected.contains($0) && fullNoticeTimes[$0] == nil }

@@ -93,7 +93,7 @@ final class OutcomeMonitor {
     }
 
     private func hasShortTimeout(_ pending: PendingOperation) -> Bool {
-        let transferTime = UInt64(pending.operation.storedBytes / Operation.minimumBytesPerMillisecond)
+        let transferTime = UInt64(pending.operation.journalBytes / Operation.minimumBytesPerMillisecond)
         return pending.deadline < pending.begunAt + max(Self.minimumTimeout, transferTime)
     }
 
@@ -125,7 +125,7 @@ final class OutcomeMonitor {
             guard isRemote, !peers.silentNodes.contains(node) else { return (.link, [node]) }
             // The leader normally counts the failure. But if this node first had to search for the leader, the
             // remaining timeout may have been too short for the leader to count it.
-            return pending.waitingSince != nil || pending.lastRejection != .timeout
+            return pending.leaderlessSince != nil || pending.lastRejection != .timeout
                 ? blameMissingLeader(of: partition) : nil
         case .inStateMachine:
             return isContended(pending) ? nil : blameAwaitedReplicas(in: partition)

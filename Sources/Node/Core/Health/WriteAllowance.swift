@@ -28,7 +28,7 @@ struct WriteAllowance {
     }
 
     private static func bytes(of operation: Operation) -> Int {
-        operation.storedBytes + operation.keys.count * recordOverheadBytes
+        operation.journalBytes + operation.keys.count * recordOverheadBytes
     }
 
     /// Resets all allowances. Call it while the buffer is below its limit.

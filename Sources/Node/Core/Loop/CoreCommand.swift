@@ -40,8 +40,10 @@ struct CoreReport: Sendable {
     var map: ClusterMap?
     /// The lowest epoch that the node accepts after a cluster recovery.
     var recoveryFence: UInt64
+    /// The journal position up to which every entry is on disk.
     var durablePosition: UInt64
     var failure: StorageError?
+    /// Why the disk temporarily does not accept writes; `nil` if it accepts them.
     var degradation: StorageError?
     /// Why the controller rejected this node, if it did.
     var rejectionReason: String?
@@ -101,6 +103,7 @@ struct CoreCounters: Sendable {
     var scrubCorruptRecords: UInt64 = 0
     /// Partitions in which the scrub found that records were missing, or that purged records had reappeared.
     var scrubInconsistentPartitions: UInt64 = 0
+    /// Iterations of the node's event loop.
     var turns: UInt64 = 0
     var prefetchedReads: UInt64 = 0
     var blockingReads: UInt64 = 0

@@ -55,7 +55,7 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     /// Adds a command, from any thread. Costs one lock, and at most one wake-up for all commands until the next turn.
     /// - Returns: `false` when the core has stopped, or is so far behind that a peer's messages were dropped.
     @discardableResult
-    func put(_ command: CoreCommand) -> Bool {
+    func enqueue(_ command: CoreCommand) -> Bool {
         let (isAccepted, needsWakeUp) = mailbox.put(command)
         if needsWakeUp { loop.execute { [self] in runTurn() } }
         return isAccepted
@@ -118,35 +118,37 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         _ partition: PartitionID, _ operation: Operation, deadline: UInt64,
         completion: @escaping @Sendable (OperationResult) -> Void
     ) {
-        if !put(.operation(partition, operation, deadline: deadline, completion: completion)) {
+        if !enqueue(.operation(partition, operation, deadline: deadline, completion: completion)) {
             completion(OperationResult(outcome: .rejected(.failed), leader: nil))
         }
     }
 
     func sendRequest(_ node: NodeID, _ request: PeerRequest, deadline: UInt64) async -> PeerReply? {
         await withCheckedContinuation { continuation in
-            let isAccepted = put(.sendRequest(node, request, deadline: deadline) { continuation.resume(returning: $0) })
+            let isAccepted = enqueue(
+                .sendRequest(node, request, deadline: deadline) { continuation.resume(returning: $0) })
             if !isAccepted { continuation.resume(returning: nil) }
         }
     }
 
     func read(_ partition: PartitionID, _ key: Key) async -> Result<Record?, StorageError> {
         await withCheckedContinuation { continuation in
-            let isAccepted = put(.read(partition, key) { continuation.resume(returning: $0) })
+            let isAccepted = enqueue(.read(partition, key) { continuation.resume(returning: $0) })
             if !isAccepted { continuation.resume(returning: .failure(Self.stoppedError)) }
         }
     }
 
     func listLocally(_ request: ListRequest) async -> ListReply? {
         await withCheckedContinuation { continuation in
-            let isAccepted = put(.listLocally(request) { continuation.resume(returning: $0) })
+            let isAccepted = enqueue(.listLocally(request) { continuation.resume(returning: $0) })
             if !isAccepted { continuation.resume(returning: nil) }
         }
     }
 
+    /// Returns a snapshot of the core's state for heartbeats, health and metrics.
     func report() async -> CoreReport? {
         await withCheckedContinuation { continuation in
-            let isAccepted = put(.report { continuation.resume(returning: $0) })
+            let isAccepted = enqueue(.report { continuation.resume(returning: $0) })
             if !isAccepted { continuation.resume(returning: nil) }
         }
     }
@@ -154,7 +156,7 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     /// Runs `body` within a turn of the core, without waiting for it. If the core has stopped, calls `body` immediately
     /// with `nil`.
     func run(_ body: @escaping @Sendable (NodeCore?) -> Void) {
-        if !put(.perform(body)) { body(nil) }
+        if !enqueue(.perform(body)) { body(nil) }
     }
 
     /// Runs `body` within a turn of the core. Returns `nil` if the core has stopped.
@@ -170,11 +172,11 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     func waitUntilDurable() async -> Bool {
         await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
-                let isAccepted = put(.whenDurable { continuation.resume(returning: $0) })
+                let isAccepted = enqueue(.whenDurable { continuation.resume(returning: $0) })
                 if !isAccepted { continuation.resume(returning: false) }
             }
         } onCancel: {
-            put(.cancelDurabilityWaits)
+            enqueue(.cancelDurabilityWaits)
         }
     }
 
@@ -182,14 +184,14 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     /// or after a timeout of a few seconds. The node keeps serving.
     func transferLeadership() async {
         await withCheckedContinuation { continuation in
-            if !put(.transferLeadership { continuation.resume() }) { continuation.resume() }
+            if !enqueue(.transferLeadership { continuation.resume() }) { continuation.resume() }
         }
     }
 
     /// Rejects new operations, and returns when none is in progress, or after a second at the latest.
     func drainOperations() async {
         await withCheckedContinuation { continuation in
-            if !put(.drainOperations { continuation.resume() }) { continuation.resume() }
+            if !enqueue(.drainOperations { continuation.resume() }) { continuation.resume() }
         }
     }
 
@@ -197,7 +199,7 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     /// the backend. Shut down the peer links first.
     func stop() async -> StorageError? {
         await withCheckedContinuation { (continuation: CheckedContinuation<StorageError?, Never>) in
-            let isAccepted = put(.stop { continuation.resume(returning: $0) })
+            let isAccepted = enqueue(.stop { continuation.resume(returning: $0) })
             if !isAccepted { continuation.resume(returning: nil) }
         }
     }

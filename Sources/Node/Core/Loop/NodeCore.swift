@@ -82,7 +82,7 @@ final class NodeCore {
             Replicas.Observers(
                 reply: { [unowned operations] in operations.finish($0, $1) },
                 status: { [unowned self] in if handleStatusChange(of: $0) { requestHeartbeat() } },
-                changes: { [unowned peerRequests] in peerRequests.noteChanges(in: $0) },
+                changes: { [unowned peerRequests] in peerRequests.recordChanges(in: $0) },
                 broadcast: systemReplica.handleBroadcast))
     }
 
@@ -137,7 +137,7 @@ final class NodeCore {
     /// The time until a turn is due even without a command. Retries, flushes and integrity checks need short timers,
     /// but an idle node wakes up only to tick its state machines.
     var millisecondsUntilNextTurn: UInt64 {
-        if peerRequests.isGatheringChanges { return 1 }
+        if peerRequests.hasImminentWatchResponse { return 1 }
         guard operations.hasNoClientLoad, operations.count == 0, integrityChecker.isIdle, !shutdown.hasBegun,
             !applications.hasNewOutcomes,
             context.storage.overlayBytes == 0
@@ -167,7 +167,7 @@ final class NodeCore {
     /// - Returns: whether the controller is waiting for the change, so that a heartbeat should be sent early.
     private func handleStatusChange(of replica: LocalReplica) -> Bool {
         operations.record(leader: replica.machine.leader, of: replica.partition)
-        peerRequests.noteChanges(in: replica.partition)
+        peerRequests.recordChanges(in: replica.partition)
         // The journal entry that marks this node as serving precedes all writes that the leader acknowledges from now
         // on.
         if replica.machine.leader != nil { cluster.recordServing() }
@@ -188,7 +188,7 @@ final class NodeCore {
 
     /// Whether a partition of this node has a leader and a connected write quorum.
     var isServing: Bool {
-        guard let map = cluster.map, cluster.leftBehind == nil else { return false }
+        guard let map = cluster.map, cluster.applicableDropEvidence == nil else { return false }
         let reachable: [NodeID] = peers.connected + [cluster.me]
         return zip(replicas.partitions, map.partitions).contains { partition, membership in
             replicas[partition]?.machine.leader != nil && membership.contains(cluster.me)
@@ -300,7 +300,7 @@ final class NodeCore {
             guard let notice = PeerNotice(reply) else { return }
             guard notice != .diskFull else { return disk.recordFullPeer(node) }
             guard notice != .acceptsRemovals else { return disk.recordPeerAcceptsRemovals(node) }
-            peers.recordStopping(node, hasFinished: notice == .finished)
+            peers.recordStopping(node, hasFinished: notice == .rejectsOperations)
             shutdown.publishStoppingNodes()
         case .reply(let id, let reply):
             peerRequests.receive(reply, id: id, from: node)
@@ -317,7 +317,7 @@ final class NodeCore {
             integrityChecker.handleCorruptRecord(partition, key, error)
         case .inconsistent(let partition): integrityChecker.checkIntegrity(partition, isUrgent: true)
         case .unverified(let partition): integrityChecker.checkIntegrity(partition, isUrgent: false)
-        case .unreachable(let key, let request): integrityChecker.handleFailedLookup(key, by: request)
+        case .lookupFailed(let key, let request): integrityChecker.handleFailedLookup(key, foundBy: request)
         case .scrubbed(let pass): integrityChecker.recordScrubPass(pass)
         case .expired(let partition, let keys): for key in keys { operations.deleteExpired(key, in: partition) }
         case .failed(let error):

@@ -80,7 +80,7 @@ final class Shutdown {
         if !drainCompletions.isEmpty, let drainBegunAt, operations.count == 0 || now >= drainBegunAt + Self.drainTimeout
         {
             replicas.stepAll(.resign)
-            peers.broadcast(.finished)
+            peers.broadcast(.rejectsOperations)
             callCompletions()
         }
     }

@@ -33,7 +33,7 @@ extension Message {
         case .verify(_, let claim): (claim.keys, false)
         case .recentVersions(_, _, _, let keys): (keys, false)
         case .recentVersionsFound(_, let found?): (found.entries.map(\.key), false)
-        case .query(_, let key), .known(_, let key, _), .tombstone(let key, _), .purge(let key, _): ([key], true)
+        case .query(_, let key), .queryResult(_, let key, _), .tombstone(let key, _), .purge(let key, _): ([key], true)
         case .promised(_, .found(let register)): (register.entries.flatMap { $0.writes.map(\.key) }, true)
         default: ([], false)
         }
@@ -59,7 +59,7 @@ extension Message {
     /// An estimate of the memory that the message holds.
     var estimatedBytes: Int {
         switch self {
-        case .accept(let key, let record), .copy(let key, let record), .known(_, let key, let record?):
+        case .accept(let key, let record), .copy(let key, let record), .queryResult(_, let key, let record?):
             512 + key.bytes.count + (record.value?.count ?? 0)
         case .copyAll(_, let records):
             records.reduce(512) { $0 + 128 + $1.key.bytes.count + ($1.record.value?.count ?? 0) }

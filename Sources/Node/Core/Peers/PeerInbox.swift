@@ -50,7 +50,7 @@ final class PeerInbox {
     func receive(_ message: Message, _ header: Header, in partition: PartitionID, from node: NodeID) {
         receivedCount += 1
         guard rollbackGuard.allowsVotes(with: node) else { return }
-        if case .wishToLead = message, !peers.allowsTransfer(to: node, now: context.now) { return }
+        if case .leadershipRequest = message, !peers.allowsTransfer(to: node, now: context.now) { return }
         // A backend permanently rejects a record in the wrong partition, because it could not find the record again.
         let partitions = context.settings.partitions
         guard Int(partition.rawValue) < partitions,
@@ -64,10 +64,10 @@ final class PeerInbox {
         guard context.prefetcher.isSlow || !deferred.isEmpty, !message.isAcknowledgement else {
             return deliver(message, header, in: partition, from: node)
         }
-        let (keys, values) = message.lookups
+        let (keys, needsValues) = message.lookups
         let isFull = deferredBytes >= Self.maximumDeferredBytes
         if !keys.isEmpty, isFull || context.prefetcher.isBacklogged(.replication) { return droppedCount += 1 }
-        for key in keys { _ = context.storage.prefetch(partition, key, value: values, lane: .replication) }
+        for key in keys { _ = context.storage.prefetch(partition, key, value: needsValues, lane: .replication) }
         let fetches = context.prefetcher.takeMisses()
         guard !fetches.isEmpty || deferred.hasItems(in: partition) && !isFull else {
             return deliver(message, header, in: partition, from: node)

@@ -7,7 +7,7 @@ enum PeerNotice {
     /// The node is shutting down: other replicas should take over its leaderships.
     case leaving
     /// The node no longer accepts operations.
-    case finished
+    case rejectsOperations
     /// The node has no disk space for values: see `DiskState`.
     case diskFull
     /// Sent after `diskFull` if the node still has space for writes that only remove data: see `SpacePolicy`.
@@ -20,7 +20,7 @@ enum PeerNotice {
         let rejection: OperationRejection =
             switch self {
             case .leaving: .electing
-            case .finished: .notLeader(leader: nil)
+            case .rejectsOperations: .notLeader(leader: nil)
             case .diskFull: .full
             case .acceptsRemovals: .overloaded
             }
@@ -30,7 +30,7 @@ enum PeerNotice {
     init?(_ reply: PeerReply) {
         switch reply {
         case .outcome(.rejected(.electing)): self = .leaving
-        case .outcome(.rejected(.notLeader)): self = .finished
+        case .outcome(.rejected(.notLeader)): self = .rejectsOperations
         case .outcome(.rejected(.full)): self = .diskFull
         case .outcome(.rejected(.overloaded)): self = .acceptsRemovals
         default: return nil

@@ -105,9 +105,9 @@ final class PeerRequests {
         }
     }
 
-    func noteChanges(in partition: PartitionID) { watchPolls.record(changesIn: partition) }
+    func recordChanges(in partition: PartitionID) { watchPolls.record(changesIn: partition) }
 
-    var isGatheringChanges: Bool { watchPolls.hasImminentResponse }
+    var hasImminentWatchResponse: Bool { watchPolls.hasImminentResponse }
 
     func respondToWatchPolls() {
         watchPolls.respondToPolls(now: context.now) { [replicas, context] partition, version, prefix, limit in
@@ -147,7 +147,7 @@ final class PeerRequests {
             guard partitions.allSatisfy({ exists($0.partition) }) else { return completion(nil) }
             watchPolls.add(
                 PendingWatchPoll(
-                    partitions: partitions, prefix: prefix, values: values, receivedAt: context.now,
+                    partitions: partitions, prefix: prefix, includesValues: values, receivedAt: context.now,
                     deadline: min(deadline, context.now + UInt64(wait)), completion: completion))
         case .replica(let partition, let key):
             readReplica(partition, key, completion: completion)

@@ -61,7 +61,7 @@ final class IntegrityChecker {
 
     /// Handles a key that the scrub's scan returned but a lookup did not find. Repeats the scan and the lookup on the
     /// core, where no purge can run between them, and quarantines the replica if they still disagree.
-    func handleFailedLookup(_ key: Key, by request: ScanRequest) {
+    func handleFailedLookup(_ key: Key, foundBy request: ScanRequest) {
         let (partition, storage) = (request.partition, context.storage)
         guard let replica = replicas[partition], replica.machine.isMember, !replica.machine.isQuarantined else {
             return

@@ -40,13 +40,15 @@ final class LocalReplica {
         machine.backUp(request, newScanBytes: newScanBytes, now: now, wall: wall, store: turn.store)
     }
 
+    /// Drops the backup scan that has this rank (priority).
     func dropBackup(_ rank: BackupRank) { machine.dropBackup(rank) }
     func setVerifiesReads(_ isEnabled: Bool) { machine.verifiesReads = isEnabled }
+    /// Sets whether this replica, when it leads, may send `Message.apply` to its followers.
     func setSendsApply(_ isEnabled: Bool) { machine.sendsApply = isEnabled }
     func update(fullNodes: [NodeID]) { machine.fullNodes = fullNodes }
     /// While `isDelayed` is set, a leader that plans to step down waits until the deadline of that plan.
-    func delayClosing(_ isDelayed: Bool) { machine.delayStepDown(isDelayed) }
-    func setTransfersLogs(_ isEnabled: Bool) { machine.transfersLogs = isEnabled }
+    func delayStepDown(_ isDelayed: Bool) { machine.delayStepDown(isDelayed) }
+    func setTransfersChangeLogs(_ isEnabled: Bool) { machine.transfersChangeLogs = isEnabled }
 
     /// Marks the key's record as corrupt. Returns whether the key was newly marked.
     func markCorrupt(_ key: Key) -> Bool { turn.store.corruptKeys.insert(key) }

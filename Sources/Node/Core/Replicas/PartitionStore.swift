@@ -19,7 +19,7 @@ struct PartitionStore: ReplicaStore {
     /// The number of corrupt records that have been replaced since startup.
     private(set) var repairedRecordCount: UInt64 = 0
     /// The progress of walks (key-by-key comparisons with other replicas), for display only.
-    let walkCount = WalkProgressCounter()
+    let walkProgress = WalkProgressCounter()
     /// The earliest time to log an unavailable backend again, in milliseconds of the storage's clock.
     private var nextLogAt: UInt64 = 0
     /// The highest version that the replica had stored when it was quarantined; `nil` if it is not quarantined.
@@ -36,10 +36,12 @@ struct PartitionStore: ReplicaStore {
         self.partition = partition
         self.storage = storage
         do {
-            quarantine = try storage.node(quarantineName).map { Version(String(decoding: $0, as: UTF8.self)) ?? newest }
+            quarantine = try storage.node(quarantineName).map {
+                Version(String(decoding: $0, as: UTF8.self)) ?? highestVersion
+            }
         } catch {
             failure = error
-            quarantine = newest
+            quarantine = highestVersion
         }
     }
 
@@ -49,7 +51,7 @@ struct PartitionStore: ReplicaStore {
     private var quarantineName: String { Self.quarantineName(of: partition) }
 
     var state: PartitionState { storage.state(of: partition) }
-    var newest: Version { storage.newest(of: partition) }
+    var highestVersion: Version { storage.newest(of: partition) }
     var isStateDurable: Bool { storage.durable >= savedStatePosition }
     var digest: PartitionDigest {
         var digest = storage.digest(of: partition)
@@ -61,7 +63,7 @@ struct PartitionStore: ReplicaStore {
 
     func sum(ofBucket bucket: Int) -> UInt64 { storage.sum(ofBucket: bucket, in: partition) }
 
-    var register: Found<Register> {
+    var register: LookupResult<Register> {
         do {
             return try storage.register(of: partition).map { .found($0) } ?? .absent
         } catch {
@@ -69,7 +71,7 @@ struct PartitionStore: ReplicaStore {
         }
     }
 
-    func version(of key: Key) -> Found<Version> {
+    func version(of key: Key) -> LookupResult<Version> {
         // Do not trust the stored version of a corrupt record, because the corruption may be in the record's header.
         if corruptKeys.contains(key) { return .corrupt }
         do {
@@ -79,7 +81,7 @@ struct PartitionStore: ReplicaStore {
         }
     }
 
-    func record(of key: Key) -> Found<Record> {
+    func record(of key: Key) -> LookupResult<Record> {
         do {
             return try storage.read(partition, key).map { .found($0) } ?? .absent
         } catch {
@@ -87,9 +89,9 @@ struct PartitionStore: ReplicaStore {
         }
     }
 
-    mutating func put(_ key: Key, _ record: Record, replacing held: Found<Version>) {
+    mutating func put(_ key: Key, _ record: Record, replacing replaced: LookupResult<Version>) {
         expiries.update(key, record)
-        switch held {
+        switch replaced {
         case .found(let old): storage.put(partition, key, record, replacing: old)
         case .absent: storage.put(partition, key, record, replacing: nil)
         case .corrupt, .unreadable: replaceCorrupt(key, record)
@@ -167,14 +169,14 @@ struct PartitionStore: ReplicaStore {
 
     func canStoreOnFullDisk(bytes: Int) -> Bool {
         // The ballast, which is disk space held in reserve until the disk becomes full, covers small writes.
-        bytes <= storage.reserveUnit / 4
+        bytes <= storage.reserveUnitBytes / 4
             || bytes + storage.unappliedWrites.bytes { other, _ in other != partition }
                 <= storage.freeSpace?.journalBytesForValues ?? 0
     }
 
     func prefetch(_ key: Key, value: Bool) -> Bool { storage.prefetch(partition, key, value: value, lane: .bulk) }
 
-    func versions(after: Key?, through last: Key?, limit: Int) -> Found<WalkPage> {
+    func versions(after: Key?, through last: Key?, limit: Int) -> LookupResult<WalkPage> {
         guard storage.hasNoDeferredLookups(partition) else { return .unreadable }
         let began = budget.now
         defer { budget.charge(since: began) }
@@ -198,12 +200,12 @@ struct PartitionStore: ReplicaStore {
     }
 
     /// Gives the page's known corrupt records the version `.zero`, and counts the page towards the walk's progress.
-    func walked(_ page: WalkPage, after: Key?) -> WalkPage {
+    func finishWalkPage(_ page: WalkPage, after: Key?) -> WalkPage {
         var page = page
         for index in page.entries.indices where corruptKeys.contains(page.entries[index].key) {
             page.entries[index].version = .zero
         }
-        walkCount.recordPage(page, after: after)
+        walkProgress.recordPage(page, after: after)
         return page
     }
 

@@ -32,9 +32,9 @@ final class Replicas {
 
     let traces = WriteTraces()
     /// The keys that will expire next.
-    let expiries = ExpiryQueue()
+    let expiryQueue = ExpiryQueue()
     /// The keys that have expired, for the partitions' applications.
-    let expirations: ExpirationLog = ExpirationLog()
+    let expirationLog: ExpirationLog = ExpirationLog()
     private let context: CoreContext
     private let cluster: ClusterState
     private let peers: Peers
@@ -98,7 +98,7 @@ final class Replicas {
         // no quorum sizes of their own.
         stepAll(.policy(map.unsizedPolicy))
         for replica in all { replica.setVerifiesReads(verifiesReads) }
-        for replica in all { replica.setTransfersLogs(transfersLogs) }
+        for replica in all { replica.setTransfersChangeLogs(transfersChangeLogs) }
         for replica in all { replica.setSendsApply(sendsApply) }
         firstConnectionDeadline = context.now + Self.firstConnectionTimeout
         for (partition, membership) in zip(partitions, map.partitions)
@@ -154,7 +154,7 @@ final class Replicas {
     }
 
     private var verifiesReads: Bool { context.settings.verifiesReads && cluster.level >= ClusterLevel.verification }
-    private var transfersLogs: Bool { cluster.level >= ClusterLevel.watchContinuity }
+    private var transfersChangeLogs: Bool { cluster.level >= ClusterLevel.watchContinuity }
     private var sendsApply: Bool { cluster.level >= ClusterLevel.applyMessages }
 
     private var unconnectedPeers: [NodeID] {
@@ -165,7 +165,7 @@ final class Replicas {
         let (index, identity) = (Int(partition.rawValue), cluster.identity)
         guard index < replicasByPartition.count, identity.node != NodeID(0) else { return nil }
         let store = PartitionStore(
-            partition: partition, storage: context.storage, budget: scanBudget, expiries: expiries)
+            partition: partition, storage: context.storage, budget: scanBudget, expiries: expiryQueue)
         var machine = PartitionMachine(
             node: identity.node, policy: cluster.map?.unsizedPolicy ?? context.settings.policy,
             settings: context.settings.machine,
@@ -173,7 +173,7 @@ final class Replicas {
             store: store)
         machine.fence = cluster.fence
         machine.verifiesReads = verifiesReads
-        machine.transfersLogs = transfersLogs
+        machine.transfersChangeLogs = transfersChangeLogs
         machine.sendsApply = sendsApply
         machine.fullNodes = fullNodes
         let replica = LocalReplica(machine: machine, store: store)
@@ -238,7 +238,7 @@ final class Replicas {
         let positionBeforeStep: UInt64 = context.storage.appended
         replica.step(input, now: context.now, into: &output)
         let partition = replica.partition
-        for index in output.now.indices { dispatch(output.now[index].take(), of: partition) }
+        for index in output.immediate.indices { dispatch(output.immediate[index].take(), of: partition) }
         if !output.afterPersist.isEmpty {
             let position = context.storage.appended
             syncDelay.update(output, stagedAfter: positionBeforeStep, upTo: position, now: context.now)
@@ -253,7 +253,7 @@ final class Replicas {
         // Expirations are recorded before the replies, so that an application knows which keys its transaction has
         // expired.
         if !output.expirations.isEmpty, context.settings.makeApplication != nil {
-            for expiration in output.expirations { expirations.add(expiration, now: context.now) }
+            for expiration in output.expirations { expirationLog.add(expiration, now: context.now) }
         }
         for reply in output.replies { observers.reply(reply.id, reply.outcome) }
         if output.statusChanged { observers.status(replica) }

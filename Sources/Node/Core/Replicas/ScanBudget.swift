@@ -19,6 +19,8 @@ final class ScanBudget {
     init(clock: NodeClock = .system) { self.clock = clock }
 
     var now: UInt64 { clock.monotonicNanoseconds() }
+    /// Whether the scans so far are within their share of the core's time. `hasTimeInTurn` checks the separate limit
+    /// for one turn.
     var hasTime: Bool { recoveredAt < now + Self.burstNanoseconds * (Self.shareDivisor - 1) }
 
     /// Whether deferrable work may continue in this turn. The time slice starts with the first call, so the work makes

@@ -6,7 +6,7 @@ import KVPeers
 /// Serves backup and restore requests for the partitions that this node leads.
 final class BackupRequests {
     private let maximumScans: Int
-    private let scanBytes: Int
+    private let bytesPerScan: Int
     private let context: CoreContext
     private let replicas: Replicas
     private let operations: OperationRunner
@@ -21,9 +21,9 @@ final class BackupRequests {
         self.integrityChecker = integrityChecker
         // With little memory, a few scans that can finish are better than many that overflow.
         maximumScans = min(
-            max(context.settings.maximumBackupQueueBytes / PartitionMachine.maximumBackupQueueBytes, 2), 8)
-        scanBytes = min(
-            context.settings.maximumBackupQueueBytes / maximumScans, PartitionMachine.maximumBackupQueueBytes)
+            max(context.settings.maximumTotalBackupQueueBytes / PartitionMachine.maximumBackupQueueBytes, 2), 8)
+        bytesPerScan = min(
+            context.settings.maximumTotalBackupQueueBytes / maximumScans, PartitionMachine.maximumBackupQueueBytes)
     }
 
     /// Serves the next step of a backup scan. If too many scans are running, a new scan may displace one of a lower
@@ -41,11 +41,11 @@ final class BackupRequests {
         let mayBegin = running.count < maximumScans && tokenScansAtLimit == nil
         partitionsWithScans.insert(partition)
         var (reply, corruptKey) = replica.backUp(
-            request, newScanBytes: mayBegin ? scanBytes : nil, now: context.now, wall: context.wallTime)
+            request, newScanBytes: mayBegin ? bytesPerScan : nil, now: context.now, wall: context.wallTime)
         if reply.state == .busy, let lowest = (tokenScansAtLimit ?? running).min(), rank.mayReplace(lowest) {
             dropScan(lowest)
             (reply, corruptKey) = replica.backUp(
-                request, newScanBytes: scanBytes, now: context.now, wall: context.wallTime)
+                request, newScanBytes: bytesPerScan, now: context.now, wall: context.wallTime)
         }
         // The backup client polls, so nothing has to wait for the prefetches that this step has started.
         _ = context.prefetcher.takeMisses()
@@ -58,15 +58,16 @@ final class BackupRequests {
         // retried or forwarded, so it passes under the scan's ballot or not at all.
         operations.begin(
             partition, .barrier, deadline: deadline,
-            from: .internalRead { [reply] in completion(.backup($0 == .passed ? reply : BackupReply(.waiting))) })
+            from: .internalRead { [reply] in completion(.backup($0 == .barrierPassed ? reply : BackupReply(.waiting))) }
+        )
     }
 
     /// Raises the partition's ballot counter, which is the first component of new versions, to at least `counter`.
-    /// - Returns: `.passed` if the ballot counter is already high enough. Otherwise a rejection, after which the caller
-    ///   retries.
+    /// - Returns: `.barrierPassed` if the ballot counter is already high enough. Otherwise a rejection, after which the
+    ///   caller retries.
     func raiseVersions(in partition: PartitionID, to counter: UInt64) -> Outcome {
         guard let ballot = replicas[partition]?.leadingBallot else { return .rejected(.notLeader(leader: nil)) }
-        guard ballot.counter < counter else { return .passed }
+        guard ballot.counter < counter else { return .barrierPassed }
         replicas.step(partition, .versionFloor(counter))
         return .rejected(.electing)
     }

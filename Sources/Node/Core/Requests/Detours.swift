@@ -21,8 +21,8 @@ struct Detours {
 
     /// The node that should forward the operation because this node cannot reach a leader; `nil` if the operation
     /// should wait instead.
-    static func candidate(for operation: PendingOperation, in view: some RoutingView) -> NodeID? {
-        guard isAllowed(for: operation, in: view), let map = view.map, let since = operation.waitingSince,
+    static func relayCandidate(for operation: PendingOperation, in view: some RoutingView) -> NodeID? {
+        guard isAllowed(for: operation, in: view), let map = view.map, let since = operation.leaderlessSince,
             view.now >= since + timeoutMilliseconds
         else { return nil }
         let otherReplicas = map.partitions[Int(operation.partition.rawValue)].members.filter { $0 != view.me }

@@ -31,15 +31,15 @@ struct LargeTransactionPrefetch {
     var ids: [UInt64] { jobs.map(\.id) }
 
     /// Queues the operation if it is a large transaction, and returns whether it was queued.
-    /// - Parameter isBackingUp: whether a backup may need the values that the operation replaces.
-    mutating func enqueueIfLarge(_ id: UInt64, _ operation: Operation, in partition: PartitionID, isBackingUp: Bool)
+    /// - Parameter isBackupRunning: whether a backup may need the values that the operation replaces.
+    mutating func enqueueIfLarge(_ id: UInt64, _ operation: Operation, in partition: PartitionID, isBackupRunning: Bool)
         -> Bool
     {
         // The cache's holder is submitted again if it had to wait for a flush, and must not be queued twice.
         guard case .transaction(let transaction) = operation, transaction.keys.count > 2 * keysPerBatch,
             cacheHolder?.id != id
         else { return false }
-        let inputs: [Key] = isBackingUp ? transaction.keys : transaction.inputKeys
+        let inputs: [Key] = isBackupRunning ? transaction.keys : transaction.inputKeys
         let keys: [Key] = inputs.count == transaction.keys.count ? inputs : inputs + transaction.keys
         jobs.append(Job(id: id, partition: partition, keys: keys, valueCount: inputs.count))
         return true
@@ -61,7 +61,8 @@ struct LargeTransactionPrefetch {
             }
             jobs[0].nextIndex = min(job.nextIndex + keysPerBatch, job.keys.count)
             for index in job.nextIndex..<jobs[0].nextIndex {
-                _ = storage.prefetch(job.partition, job.keys[index], value: index < job.valueCount, lane: .large)
+                _ = storage.prefetch(
+                    job.partition, job.keys[index], value: index < job.valueCount, lane: .largeTransaction)
             }
             fetches = storage.prefetcher.takeMisses()
         }

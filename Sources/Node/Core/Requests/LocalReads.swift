@@ -9,6 +9,7 @@ import Logging
 /// A read that misses the cache keeps no partial result. It restarts when its fetches have finished, so that it sees
 /// the store at a single point in time.
 final class LocalReads {
+    /// A page of keys. `reach` is the key up to which the page is complete; `nil` if no keys follow.
     typealias KeyPage = (keys: [Key], reach: Key?)
 
     private enum Job {
@@ -19,7 +20,7 @@ final class LocalReads {
         case leaderPage([PartitionID], ListRequest, deadline: UInt64, @Sendable (PeerReply?) -> Void)
 
         /// Whether the job is a page request: it scans several partitions for one page of an HTTP client's listing.
-        var isPage: Bool {
+        var isPageRequest: Bool {
             switch self {
             case .localPage, .leaderPage: true
             case .record, .records, .keys: false
@@ -150,7 +151,7 @@ final class LocalReads {
         let all = waiting
         waiting = []
         for entry in all {
-            if entry.fetches.reversed().allSatisfy(\.isDone), !(entry.job.isPage && isPageBudgetExhausted) {
+            if entry.fetches.reversed().allSatisfy(\.isDone), !(entry.job.isPageRequest && isPageBudgetExhausted) {
                 run(entry.job, attempt: entry.attempt + 1)
                 barriers.begin(on: operations, now: context.now)
             } else {
@@ -174,7 +175,7 @@ final class LocalReads {
     }
 
     private func run(_ job: Job, attempt: Int) {
-        if job.isPage { lastPageTurnAt = context.now }
+        if job.isPageRequest { lastPageTurnAt = context.now }
         let mayBlock = attempt >= Self.maximumAttempts || waiting.count >= Self.maximumWaiting
         switch job {
         case .record(let partition, let key, let completion):
@@ -203,7 +204,8 @@ final class LocalReads {
             guard attempt == 1 || context.now < deadline else { return completion(nil) }
             let led = partitions.filter { replicas[$0]?.machine.isLeading == true }
             guard let page = merge(led, request, wall: context.wallTime, mayBlock: mayBlock) else { break }
-            let unavailable = Set(partitions).subtracting(led).union(operations.partitions(mayRenew: page.expired))
+            let unavailable = Set(partitions).subtracting(led).union(
+                operations.partitions(withWritesThatMayRenew: page.expired))
             return barriers.add(page, of: led, unavailable: unavailable, deadline: deadline, completion: completion)
         }
         waiting.append((job, attempt, context.prefetcher.takeMisses()))

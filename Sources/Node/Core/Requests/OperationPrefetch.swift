@@ -20,14 +20,14 @@ struct OperationPrefetch {
     var ids: [UInt64] { queue.items.map(\.id) }
 
     /// Starts the operation's reads.
-    /// - Parameter isBackingUp: whether a backup may need the value that a write replaces.
+    /// - Parameter isBackupRunning: whether a backup may need the value that a write replaces.
     mutating func admit(
-        _ id: UInt64, _ operation: Operation, in partition: PartitionID, storage: NodeStorage, isBackingUp: Bool
+        _ id: UInt64, _ operation: Operation, in partition: PartitionID, storage: NodeStorage, isBackupRunning: Bool
     ) -> Decision {
         let needsValues =
             switch operation {
             case .put(_, _, Operation.keptExpiry, _): true
-            case .put(_, _, _, .none), .delete(_, .none): isBackingUp
+            case .put(_, _, _, .none), .delete(_, .none): isBackupRunning
             default: true
             }
         let keys = operation.keys

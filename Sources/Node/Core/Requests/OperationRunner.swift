@@ -66,6 +66,7 @@ final class OperationRunner {
     var level: Int { cluster.level }
     func rejectNewOperations(with rejection: OperationRejection) { shutdownRejection = rejection }
 
+    /// Whether the full disks of peers prevent a value from reaching a write quorum of the partition.
     func lacksSpace(in partition: PartitionID) -> Bool {
         disk.isAnyDiskFull
             && replicas[partition].map { disk.lacksQuorumWithSpace(in: $0.machine.state.membership) } == true
@@ -75,7 +76,7 @@ final class OperationRunner {
     /// arrived before the key expired. A write evaluates expiry at its arrival time, so it may still find the key. In
     /// that case a listing must not report the key as absent.
     /// - Parameter expired: the expiry time of each key, in milliseconds since 1970.
-    func partitions(mayRenew expired: [Key: UInt64]) -> Set<PartitionID> {
+    func partitions(withWritesThatMayRenew expired: [Key: UInt64]) -> Set<PartitionID> {
         guard !expired.isEmpty else { return [] }
         let renewing = router.all.filter { pending in
             guard pending.operation.isWrite else { return false }
@@ -193,13 +194,17 @@ final class OperationRunner {
     private func runLocally(_ id: UInt64, _ operation: Operation, in partition: PartitionID) {
         guard let replica = replicas[partition] else { return finish(id, .rejected(.notLeader(leader: nil))) }
         if operation.isWrite, !admitWrite(id, operation, in: partition) { return }
-        if largePrefetch.enqueueIfLarge(id, operation, in: partition, isBackingUp: replica.machine.activeBackups > 0) {
+        if largePrefetch.enqueueIfLarge(
+            id, operation, in: partition, isBackupRunning: replica.machine.activeBackups > 0)
+        {
             router.setStage(id, isPrefetching: true)
             return advanceLargePrefetch()
         }
         if context.prefetcher.isSlow || !prefetch.isEmpty, replica.machine.isLeading {
-            let isBackingUp = replica.machine.activeBackups > 0
-            switch prefetch.admit(id, operation, in: partition, storage: context.storage, isBackingUp: isBackingUp) {
+            let isBackupRunning = replica.machine.activeBackups > 0
+            switch prefetch.admit(
+                id, operation, in: partition, storage: context.storage, isBackupRunning: isBackupRunning)
+            {
             case .ready: break
             case .queued: return router.setStage(id, isPrefetching: true)
             case .rejected: return finish(id, .rejected(.overloaded))
@@ -210,8 +215,8 @@ final class OperationRunner {
 
     /// The wall-clock time at which the operation evaluates expiry, taking `ExpiryHolds` into account.
     private func wallTime(for id: UInt64) -> UInt64 {
-        guard !replicas.expiries.holds.isEmpty, let pending = router[id] else { return context.wallTime }
-        return replicas.expiries.holds.expiryClock(for: pending, now: context.wallTime)
+        guard !replicas.expiryQueue.holds.isEmpty, let pending = router[id] else { return context.wallTime }
+        return replicas.expiryQueue.holds.expiryClock(for: pending, now: context.wallTime)
     }
 
     // MARK: Finishing
@@ -315,15 +320,15 @@ final class OperationRunner {
     }
 
     private func countTraffic(_ finishedOperation: Router.FinishedOperation) {
-        let step = Traffic.step(of: now - min(finishedOperation.operation.begunAt, now))
+        let latencyBucket = Traffic.step(of: now - min(finishedOperation.operation.begunAt, now))
         switch finishedOperation.outcome {
         case .rejected: traffic.refused += 1
         case .unknown: traffic.unknown += 1
         default:
             if finishedOperation.operation.operation.isWrite {
-                traffic.writes[step] += 1
+                traffic.writes[latencyBucket] += 1
             } else {
-                traffic.reads[step] += 1
+                traffic.reads[latencyBucket] += 1
             }
         }
     }
@@ -336,7 +341,7 @@ final class OperationRunner {
         var (reminders, visited) = (0, 0)
         let limit = context.prefetcher.isSlow ? Self.maximumExpiryDeletes / 4 : Self.maximumExpiryDeletes
         while deletingFromQueue.count < limit, visited < Self.expiryVisitsPerTick,
-            let expired = replicas.expiries.takeExpired(at: context.wallTime, limit: limit - deletingFromQueue.count)
+            let expired = replicas.expiryQueue.takeExpired(at: context.wallTime, limit: limit - deletingFromQueue.count)
         {
             visited += expired.count
             for (key, retries) in expired {
@@ -382,9 +387,9 @@ final class OperationRunner {
     /// Returns a description of each violated invariant. Call it at the end of a turn.
     func checkInvariants() -> [String] {
         let queued: [UInt64] = (prefetch.ids + largePrefetch.ids).filter { router[$0] != nil }.sorted()
-        let isQueued = router.ids { $0.stage == .prefetching } == queued
+        let stagesMatchQueues = router.ids { $0.stage == .prefetching } == queued
         return router.checkInvariants(in: self) + prefetch.checkInvariants()
-            + (isQueued ? [] : ["the prefetching operations differ from the queue"])
+            + (stagesMatchQueues ? [] : ["the prefetching operations differ from the queue"])
     }
 }
 

@@ -35,7 +35,7 @@ struct PageBarriers {
                 let limit: UInt64 = operations.lacksSpace(in: partition) ? now + Self.fullDiskTimeoutMilliseconds : .max
                 operations.begin(
                     partition, .barrier, deadline: min(group.deadline, limit),
-                    from: .internalRead { group.recordBarrier(partition, hasPassed: $0 == .passed) })
+                    from: .internalRead { group.recordBarrier(partition, hasPassed: $0 == .barrierPassed) })
             }
         }
     }

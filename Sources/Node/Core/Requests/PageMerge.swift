@@ -10,8 +10,8 @@ struct PageMerge {
     private struct Cursor {
         let partition: PartitionID
         var after: Key?
-        var isLastPage = false
-        var page: ArraySlice<ScanPage.Entry> = []
+        var isFullyScanned = false
+        var buffered: ArraySlice<ScanPage.Entry> = []
     }
 
     private let request: ListRequest
@@ -72,39 +72,41 @@ struct PageMerge {
             }
             reach = entry.key
         }
-        if cursors.allSatisfy({ $0.page.isEmpty && $0.isLastPage }) { reach = nil }
+        if cursors.allSatisfy({ $0.buffered.isEmpty && $0.isFullyScanned }) { reach = nil }
     }
 
     private mutating func popSmallest() -> (PartitionID, ScanPage.Entry)? {
         var smallest: (index: Int, key: Key)?
         for index in cursors.indices {
-            guard let key = cursors[index].page.first?.key, smallest.map({ key < $0.key }) ?? true else { continue }
+            guard let key = cursors[index].buffered.first?.key, smallest.map({ key < $0.key }) ?? true else { continue }
             smallest = (index, key)
         }
         guard let index = smallest?.index else { return nil }
-        return (cursors[index].partition, cursors[index].page.removeFirst())
+        return (cursors[index].partition, cursors[index].buffered.removeFirst())
     }
 
     /// Refills every cursor that has no buffered entries. Returns `false` if some entries are still being prefetched.
     private mutating func fillCursors() -> Bool {
         var isReady = true
-        for index in cursors.indices where cursors[index].page.isEmpty && !cursors[index].isLastPage {
-            guard let (entries, reach) = nextPage(of: cursors[index]) else {
+        for index in cursors.indices where cursors[index].buffered.isEmpty && !cursors[index].isFullyScanned {
+            guard let (entries, reach) = scanNextEntries(of: cursors[index]) else {
                 isReady = false
                 continue
             }
-            (cursors[index].page, cursors[index].after, cursors[index].isLastPage) = (entries[...], reach, reach == nil)
+            (cursors[index].buffered, cursors[index].after, cursors[index].isFullyScanned) = (
+                entries[...], reach, reach == nil
+            )
             guard let reach else { continue }
             purgedKeyCount += max(0, entriesPerScan - entries.count)
             // All scanned keys were purged. A placeholder tombstone for the last of them lets the page end at that key.
             if entries.isEmpty {
-                cursors[index].page = [.init(key: reach, record: Record(key: reach, version: .zero, value: nil))]
+                cursors[index].buffered = [.init(key: reach, record: Record(key: reach, version: .zero, value: nil))]
             }
         }
         return isReady
     }
 
-    private mutating func nextPage(of cursor: Cursor) -> (entries: [ScanPage.Entry], reach: Key?)? {
+    private mutating func scanNextEntries(of cursor: Cursor) -> (entries: [ScanPage.Entry], reach: Key?)? {
         let scan = ScanRequest(
             partition: cursor.partition, after: cursor.after, prefix: request.prefix, limit: entriesPerScan,
             values: false)

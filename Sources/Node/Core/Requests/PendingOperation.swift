@@ -61,9 +61,10 @@ struct PendingOperation {
     /// Whether this node is the leader and is holding the operation until a flush completes, because its disk is nearly
     /// full.
     var awaitsFlush = false
+    /// When the operation was first rejected for lack of a quorum.
     var quorumLostAt: UInt64?
     /// The time since which this node has known no reachable leader.
-    var waitingSince: UInt64?
+    var leaderlessSince: UInt64?
 
     /// Returns the outcome to send to the forwarding peer. If the peer could not decode the outcome, or a congested
     /// link could not carry it, returns an `.overloaded` rejection instead, because the peer would otherwise wait until

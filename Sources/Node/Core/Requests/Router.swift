@@ -118,9 +118,9 @@ struct Router {
         var relay =
             detours.isEmpty ? nil : detours.relay(for: pending, hint: leaderHints[Int(partition.rawValue)], in: view)
         let direct = leader(of: partition, in: view).flatMap { $0 != view.me && view.isConnected($0) ? $0 : nil }
-        if relay == nil, direct == nil { relay = Detours.candidate(for: pending, in: view) }
+        if relay == nil, direct == nil { relay = Detours.relayCandidate(for: pending, in: view) }
         guard let target = relay ?? direct else {
-            pending.waitingSince = pending.waitingSince ?? now
+            pending.leaderlessSince = pending.leaderlessSince ?? now
             operations[ID(id)] = pending
             scheduleRetry(id, now: now)
             return .wait

@@ -23,10 +23,10 @@ struct JournalHistory: Codable, Equatable {
     var lost: JournalMark?
 
     /// Records a start of the node.
-    /// - Parameter found: the journal's position before this start wrote anything.
-    mutating func recordStart(boot: UInt64, nonce: UInt64, found: UInt64) {
+    /// - Parameter journalPosition: the journal's position before this start wrote anything.
+    mutating func recordStart(boot: UInt64, nonce: UInt64, journalPosition: UInt64) {
         starts = Array(starts.filter { $0.boot < boot }.suffix(Self.maximumStarts - 1))
-        starts.append(Start(boot: boot, nonce: nonce, found: found))
+        starts.append(Start(boot: boot, nonce: nonce, found: journalPosition))
     }
 
     /// Returns the mark for a journal position in the current start.

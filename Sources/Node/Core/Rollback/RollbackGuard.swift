@@ -37,10 +37,12 @@ final class RollbackGuard {
         history = stored.history
         marks = PeerMarks(stored.peerMarks)
         let others = stored.map?.nodes.map(\.id).filter { $0 != cluster.me }
-        let siblings = stored.map?.nodes.filter { context.settings.isolatesZones && $0.zone == context.settings.zone }
+        let sameMachineNodes = stored.map?.nodes.filter {
+            context.settings.isolatesZones && $0.zone == context.settings.zone
+        }
         gate = StartGate(
             peers: cluster.level >= ClusterLevel.rollbackDetection ? others : nil,
-            siblings: Set(siblings?.map(\.id) ?? []),
+            sameMachinePeers: Set(sameMachineNodes?.map(\.id) ?? []),
             now: context.now)
         for mark in stored.peerMarks { peers.links.remember(mark) }
         saveStart()
@@ -57,7 +59,7 @@ final class RollbackGuard {
     func peerConnected(_ peer: NodeID) {
         announced[peer] = nil
         guard isEnabled else { return }
-        peers.post(.journal(.remembered(marks[peer])), to: peer)
+        peers.post(.journal(.lastKnownMark(marks[peer])), to: peer)
         if !gate.isConfirmed(by: peer) { peers.post(.journal(.query), to: peer) }
     }
 
@@ -65,17 +67,17 @@ final class RollbackGuard {
     func receive(_ message: JournalMessage, from peer: NodeID) -> Bool {
         switch message {
         case .query:
-            peers.post(.journal(.remembered(marks[peer])), to: peer)
+            peers.post(.journal(.lastKnownMark(marks[peer])), to: peer)
         case .reached(let mark):
             guard mark.node == peer else { break }
             marks.remember(mark)
             peers.links.remember(mark)
-        case .remembered(let mark?)
+        case .lastKnownMark(let mark?)
         where mark.belongs(to: cluster.identity) && !history.contains(mark, durable: context.storage.durable):
             guard !cluster.isRolledBack else { break }
             recordRollback(missingMark: mark, reportedBy: peer)
             return true
-        case .remembered:
+        case .lastKnownMark:
             gate.recordConfirmation(from: peer, now: context.now)
         }
         return false

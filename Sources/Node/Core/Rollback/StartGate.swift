@@ -15,7 +15,7 @@ struct StartGate {
     /// Whether the node need not be checked: a node that starts without a map has cast no votes, and below cluster
     /// level 8 peers do not remember journal positions.
     private let isExempt: Bool
-    private let siblings: Set<NodeID>
+    private let sameMachinePeers: Set<NodeID>
     private var unconfirmedPeers: Set<NodeID>
     private var confirmedPeers: Set<NodeID> = []
     private var firstConfirmedAt: UInt64?
@@ -23,19 +23,19 @@ struct StartGate {
 
     /// - Parameters:
     ///   - peers: the peers in the stored map; `nil` if the node need not be checked.
-    ///   - siblings: the peers on the same machine. Their confirmations do not start the wait for the other peers,
-    ///     because they respond even without a network, and are restored along with this node.
-    init(peers: [NodeID]?, siblings: Set<NodeID> = [], now: UInt64) {
+    ///   - sameMachinePeers: the peers on the same machine. Their confirmations do not start the wait for the other
+    ///     peers, because they respond even without a network, and are restored along with this node.
+    init(peers: [NodeID]?, sameMachinePeers: Set<NodeID> = [], now: UInt64) {
         startedAt = now
         isExempt = peers == nil
         unconfirmedPeers = Set(peers ?? [])
-        self.siblings = unconfirmedPeers.isSubset(of: siblings) ? [] : siblings
+        self.sameMachinePeers = unconfirmedPeers.isSubset(of: sameMachinePeers) ? [] : sameMachinePeers
     }
 
     mutating func recordConfirmation(from peer: NodeID, now: UInt64) {
         confirmedPeers.insert(peer)
         unconfirmedPeers.remove(peer)
-        if !siblings.contains(peer) { firstConfirmedAt = firstConfirmedAt ?? now }
+        if !sameMachinePeers.contains(peer) { firstConfirmedAt = firstConfirmedAt ?? now }
     }
 
     /// Records that the controller has checked and accepted the node's journal position.

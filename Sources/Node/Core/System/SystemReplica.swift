@@ -112,10 +112,10 @@ final class SystemReplica {
 
     /// Runs a request of the controller. Calls `completion` once, within `SystemRequests.timeout`.
     func submit(_ request: SystemRequest, completion: @escaping (SystemResponse) -> Void) {
-        guard case .readLocally(let number) = request else {
+        guard case .readLocally(let keyIndex) = request else {
             return requests.add(request, now: context.now, completion: completion)
         }
-        let record = turn.store.record(of: SystemImage.keys[number]).value
+        let record = turn.store.record(of: SystemImage.keys[keyIndex]).value
         guard let record, record.value != SystemRequest.emptyValue else { return completion(.absent) }
         completion(.value(record.value ?? [], record.version))
     }
@@ -172,10 +172,10 @@ final class SystemReplica {
             return hasSpace && SystemImage.canStore(record, under: key)
         case .copyAll(_, let records):
             return hasSpace && records.allSatisfy { SystemImage.canStore($0.record, under: $0.key) }
-        case .known(_, let key, let record?): return SystemImage.canStore(record, under: key)
+        case .queryResult(_, let key, let record?): return SystemImage.canStore(record, under: key)
         case .register, .promised(_, .found), .tombstone, .purge: return false
         // Returning leadership to a preferred node would only restart the controller.
-        case .wishToLead: return false
+        case .leadershipRequest: return false
         default: return true
         }
     }
@@ -185,7 +185,7 @@ final class SystemReplica {
         turn.output.removeAll()
         (turn.now, wasStepped) = (context.now, true)
         machine.step(input, in: &turn)
-        for outgoing in turn.output.now { dispatch(outgoing) }
+        for outgoing in turn.output.immediate { dispatch(outgoing) }
         for outgoing in turn.output.afterPersist {
             gate.hold(
                 .init(position: context.storage.appended, partition: .system, outgoing: outgoing),

@@ -15,7 +15,7 @@ struct SystemRequests {
 
     static let timeout: UInt64 = 4_000
     /// How long a request is retried while an election is in progress. An election follows every membership change.
-    private static let electionTimeout: UInt64 = 500
+    private static let retryPeriod: UInt64 = 500
 
     private var pending: [Pending] = []
     private var lastID: UInt64 = 0
@@ -48,7 +48,7 @@ struct SystemRequests {
 
     mutating func finish(_ id: UInt64, _ outcome: Outcome, now: UInt64) {
         guard let index = pending.firstIndex(where: { $0.id == id }) else { return }
-        let mayRetry = now < pending[index].begunAt + Self.electionTimeout
+        let mayRetry = now < pending[index].begunAt + Self.retryPeriod
         let response: SystemResponse
         switch outcome {
         case .rejected(.electing) where mayRetry: return pending[index].submitAt = now + 5

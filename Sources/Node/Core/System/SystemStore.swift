@@ -19,26 +19,26 @@ struct SystemStore: ReplicaStore {
     }
 
     var state: PartitionState { image.state }
-    var newest: Version { image.newest }
+    var highestVersion: Version { image.newest }
     var isStateDurable: Bool { storage.durable >= savedStatePosition }
     var digestSeed: UInt64 { storage.digestSeed }
     var hasTimeForScans: Bool { true }
     var valueOfAbsentKey: [UInt8]? { SystemRequest.emptyValue }
 
     func sum(ofBucket bucket: Int) -> UInt64 { digest.buckets[bucket] }
-    func version(of key: Key) -> Found<Version> { image.records[key].map { .found($0.version) } ?? .absent }
-    func record(of key: Key) -> Found<Record> { image.records[key].map { .found($0) } ?? .absent }
+    func version(of key: Key) -> LookupResult<Version> { image.records[key].map { .found($0.version) } ?? .absent }
+    func record(of key: Key) -> LookupResult<Record> { image.records[key].map { .found($0) } ?? .absent }
     func lastChanges(limit: Int) -> [RecentVersions.Entry] { [] }
-    func walked(_ page: WalkPage, after: Key?) -> WalkPage { page }
+    func finishWalkPage(_ page: WalkPage, after: Key?) -> WalkPage { page }
 
-    func versions(after: Key?, through last: Key?, limit: Int) -> Found<WalkPage> {
+    func versions(after: Key?, through last: Key?, limit: Int) -> LookupResult<WalkPage> {
         let keys = SystemImage.keys.filter { key in after.map { $0 < key } ?? true }
         let entries = keys.compactMap { key in image.records[key].map { WalkPage.Entry(key: key, version: $0.version) }
         }
         return .found(WalkPage(entries: entries, next: nil))
     }
 
-    mutating func put(_ key: Key, _ record: Record, replacing: Found<Version>) {
+    mutating func put(_ key: Key, _ record: Record, replacing: LookupResult<Version>) {
         digest.update(key, from: image.records[key]?.version, to: record.version, seed: storage.digestSeed)
         image.put(key, record, in: storage)
     }
@@ -57,7 +57,7 @@ struct SystemStore: ReplicaStore {
 
     // `SystemReplica` admits no transactions or tombstones, and records in memory always match their digest.
 
-    var register: Found<Register> { .absent }
+    var register: LookupResult<Register> { .absent }
     var quarantine: Version? { nil }
 
     func tombstones(after: Key?, limit: Int) -> WalkPage? { WalkPage(entries: [], next: nil) }

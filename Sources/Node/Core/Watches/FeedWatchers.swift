@@ -28,13 +28,14 @@ final class FeedWatchers {
     }
 
     func remove(_ watcher: Watcher) {
-        guard let group = groups[watcher.scope], let groupIndex = indexByWatcher.removeValue(forKey: watcher.id) else {
+        guard let group = groups[watcher.scope], let indexInGroup = indexByWatcher.removeValue(forKey: watcher.id)
+        else {
             return
         }
         let last: Watcher = group.watchers.removeLast()
         if last !== watcher {
-            group.watchers[groupIndex] = last
-            indexByWatcher[last.id] = groupIndex
+            group.watchers[indexInGroup] = last
+            indexByWatcher[last.id] = indexInGroup
         }
         guard group.watchers.isEmpty else { return }
         groups[watcher.scope] = nil

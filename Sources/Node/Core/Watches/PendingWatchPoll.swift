@@ -10,14 +10,14 @@ final class PendingWatchPoll {
     /// How long to gather changes into one response. Without this delay, each change could cost a poll, because the
     /// polling node sends its next poll immediately. Watches without values get a shorter interval: clients use them to
     /// wait for a lock, and any delay slows a lock handover.
-    private var gatherMilliseconds: UInt64 { values ? 5 : 1 }
+    private var gatherMilliseconds: UInt64 { includesValues ? 5 : 1 }
 
     /// The watched partitions, each with the position up to which its changes have been examined. A position also
     /// advances past changes that do not match the prefix.
     private var partitions: [WatchedPartition]
     private let indexByPartition: [PartitionID: Int]
     private let prefix: [UInt8]
-    private let values: Bool
+    private let includesValues: Bool
     private let receivedAt: UInt64
     private let deadline: UInt64
     private var completion: (@Sendable (PeerReply?) -> Void)?
@@ -35,12 +35,12 @@ final class PendingWatchPoll {
     private var hasInitialPositions: Bool = false
 
     init(
-        partitions: [WatchedPartition], prefix: [UInt8], values: Bool, receivedAt: UInt64, deadline: UInt64,
+        partitions: [WatchedPartition], prefix: [UInt8], includesValues: Bool, receivedAt: UInt64, deadline: UInt64,
         completion: @escaping @Sendable (PeerReply?) -> Void
     ) {
         self.partitions = partitions
         self.prefix = prefix
-        self.values = values
+        self.includesValues = includesValues
         self.receivedAt = receivedAt
         self.deadline = deadline
         self.completion = completion
@@ -140,7 +140,7 @@ final class PendingWatchPoll {
 
     private func collect(_ changes: [ChosenChange]) {
         for var change in changes where change.key.hasPrefix(prefix) && !change.key.isProbe {
-            if !values, change.record.value != nil { change.record.value = [] }
+            if !includesValues, change.record.value != nil { change.record.value = [] }
             collectedChanges.append(change)
             collectedBytes += Self.bytes(of: change)
         }

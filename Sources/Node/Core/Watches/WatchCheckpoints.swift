@@ -1,8 +1,8 @@
 import KVProtocols
 
 /// Stores watch checkpoints: encoded cursors that are too long for an event ID. Such an event ID contains the
-/// checkpoint's ID instead (see `WatchIDs`). Checkpoints come from this node's watches and those of its peers. They are
-/// kept in memory only, because a missing checkpoint merely makes the watch reset.
+/// checkpoint's ID instead (see `WatchIDEncoder`). Checkpoints come from this node's watches and those of its peers.
+/// They are kept in memory only, because a missing checkpoint merely makes the watch reset.
 ///
 /// The lowest byte of a checkpoint's ID selects its pool: 0 for clients that may write, and otherwise a hash of the
 /// read-only token's name. When all pools together exceed their limit, checkpoints are evicted from the largest pool of

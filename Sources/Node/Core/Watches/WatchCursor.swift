@@ -7,7 +7,7 @@ public struct WatchCursor: Hashable, Sendable {
     var cluster: UInt64
     /// The last version reported for each partition; `nil` if no change has been reported yet.
     var versions: [Version?]
-    /// The ID of the saved cursor that supplies the versions that are `nil` here: see `WatchIDs`.
+    /// The ID of the saved cursor that supplies the versions that are `nil` here: see `WatchIDEncoder`.
     private(set) var checkpoint: UInt64?
 
     init(cluster: UInt64, partitions: Int) {
@@ -41,7 +41,7 @@ public struct WatchCursor: Hashable, Sendable {
 
     /// Fills in the missing versions from a saved checkpoint. Returns `nil` if the checkpoint has a different cluster
     /// or partition count.
-    func completed(from saved: WatchCursor) -> WatchCursor? {
+    func fillingMissingVersions(from saved: WatchCursor) -> WatchCursor? {
         guard saved.cluster == cluster, saved.versions.count == versions.count else { return nil }
         var full = saved
         full.versions = zip(versions, saved.versions).map { $0 ?? $1 }

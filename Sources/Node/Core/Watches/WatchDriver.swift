@@ -35,7 +35,7 @@ final class WatchDriver: WatchRoutes {
         for event in inbox.takeEvents() {
             switch event {
             case .join(let id, let scope, let start): hub.join(id, scope, from: start, now: context.now)
-            case .wait(let id): hub.markReady(id, now: context.now)
+            case .ready(let id): hub.markReady(id, now: context.now)
             case .leave(let id): hub.leave(id)
             case .reply(let poll, let reply): replies.append((poll, reply))
             }

@@ -49,6 +49,7 @@ final class WatchFeed {
         return leaders[range.lowerBound].map { !backloggedLeaders.contains($0) } ?? false
     }
 
+    /// Returns the polls that check who leads the partitions for which the feed has no confirmed leader yet.
     func takeProbes(now: UInt64, routes: some WatchRoutes) -> [WatchPoll] {
         guard !unprobed.isEmpty else { return [] }
         unfollowed.markUnfollowed(unprobed, now: now)
@@ -93,19 +94,19 @@ final class WatchFeed {
             for index in failed { leaders[index] = nil }
             unprobed += failed
         }
-        var hasCaughtUp: Bool = true
+        var mayHaveCaughtUp: Bool = true
         if case .probe = poll.purpose {
             guard !confirmed.isEmpty else { return false }
             for index in confirmed { leaders[index] = poll.node }
             unfollowed.markFollowed(confirmed)
         } else {
-            hasCaughtUp = backloggedLeaders.remove(poll.node) != nil
+            mayHaveCaughtUp = backloggedLeaders.remove(poll.node) != nil
         }
         if PendingWatchPoll.mayBeFull(response.changes) { backloggedLeaders.insert(poll.node) }
         generations[poll.node, default: 0] += 1
         leadersToPoll.insert(poll.node)
         mayEndSoon = scope.isExactKey && !response.changes.isEmpty
-        return hasCaughtUp
+        return mayHaveCaughtUp
     }
 
     private func makePoll(_ purpose: WatchPoll.Purpose, _ node: NodeID, _ requested: [Int], wait: UInt32) -> WatchPoll {

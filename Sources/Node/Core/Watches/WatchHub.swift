@@ -9,7 +9,7 @@ final class WatchHub {
     struct Limits {
         /// The maximum number of feeds that match their watchers' scope exactly. Further watchers share feeds with a
         /// wider scope.
-        var exactFeeds: Int = 128
+        var maximumExactFeeds: Int = 128
         /// The size of a watcher's queue at which the watcher detaches from its feed. It then catches up with its own
         /// polls.
         var queueBytes: Int = 4 << 20
@@ -65,7 +65,7 @@ final class WatchHub {
     func join(_ id: Int, _ scope: WatchScope, from start: WatchCursor, now: UInt64) {
         let feedScope: WatchScope =
             feedIDByScope[scope] != nil
-            ? scope : scope.feedScope(among: feedIDByScope.keys, exactFeeds: limits.exactFeeds)
+            ? scope : scope.feedScope(among: feedIDByScope.keys, maximumExactFeeds: limits.maximumExactFeeds)
         if feedIDByScope[feedScope] == nil {
             // A feed with a wider scope starts at the present, because the leaders may no longer have that scope's
             // older changes.
@@ -98,7 +98,7 @@ final class WatchHub {
     /// Records that the watcher's client is ready for one delivery.
     func markReady(_ id: Int, now: UInt64) {
         guard let watcher = watchers[id] else { return }
-        watcher.isWaiting = true
+        watcher.isClientWaiting = true
         if watcher.needsDelivery(now: now) || watcher.awaitsFeed { pendingWatchers.append(id) }
     }
 
@@ -113,9 +113,9 @@ final class WatchHub {
         for _ in 0..<limits.watchersPerTurn {
             guard let id = pendingWatchers.popFirst() else { break }
             guard let watcher = watchers[id] else { continue }
-            watcher.reattachToFeed(now: now)
+            watcher.updateFeedAttachment(now: now)
             if hasSpace(watcher) { for node in watcher.leadersToPoll { catchUpQueue.add(id, for: node) } }
-            guard watcher.isWaiting, watcher.needsDelivery(now: now) else { continue }
+            guard watcher.isClientWaiting, watcher.needsDelivery(now: now) else { continue }
             if hasUnreachablePartition(watcher, now: now) {
                 leave(id)
                 work.deliveries.append((id, nil))
@@ -130,7 +130,7 @@ final class WatchHub {
 
     private func hasSpace(_ watcher: Watcher) -> Bool {
         memory.bytes < limits.totalBytes
-            ? watcher.queuedBytes < limits.queueBytes : watcher.isWaiting && watcher.queuedBytes == 0
+            ? watcher.queuedBytes < limits.queueBytes : watcher.isClientWaiting && watcher.queuedBytes == 0
     }
 
     private func hasUnreachablePartition(_ watcher: Watcher, now: UInt64) -> Bool {
@@ -167,7 +167,7 @@ final class WatchHub {
         feedWatchers.distribute(response.changes) { changes, watchers in
             let batch = ChangeBatch(changes, in: memory)
             for watcher in watchers {
-                if watcher.isWaiting, watcher.queuedBytes == 0 { pendingWatchers.append(watcher.id) }
+                if watcher.isClientWaiting, watcher.queuedBytes == 0 { pendingWatchers.append(watcher.id) }
                 if hasSpace(watcher) { watcher.receive(batch) } else { watcher.skip(batch) }
             }
         }

@@ -10,7 +10,7 @@ final class WatchInbox: Sendable {
     enum Event: Sendable {
         case join(Int, WatchScope, WatchCursor)
         /// The watch with this ID is ready for its next delivery.
-        case wait(Int)
+        case ready(Int)
         case leave(Int)
         /// A leader's reply to a poll; `nil` if no reply arrived in time.
         case reply(WatchPoll, PeerReply?)
@@ -57,7 +57,7 @@ final class WatchInbox: Sendable {
             let isOpen: Bool = state.locked { state in
                 guard let index = state.openWatches.index(forKey: id) else { return false }
                 state.openWatches.values[index].waiter = waiter
-                state.events.append(.wait(id))
+                state.events.append(.ready(id))
                 return true
             }
             if isOpen { signal() } else { waiter.resume(returning: nil) }
@@ -91,11 +91,11 @@ final class WatchInbox: Sendable {
     }
 
     /// Passes a delivery to the watch's fast path if possible, and otherwise to its task. Returns whether the watch is
-    /// already ready for its next delivery. If not, a `wait` event follows when the watch becomes ready.
+    /// already ready for its next delivery. If not, a `ready` event follows when the watch becomes ready.
     func deliver(_ delivery: Watcher.Delivery, to id: Int) -> Bool {
         if delivery.bytes <= WatchFastPath.maximumBytes, let fastPath = state.locked({ $0.openWatches[id]?.fastPath }) {
             guard fastPath.loop.inEventLoop else {
-                fastPath.loop.execute { if self.deliver(delivery, to: id) { self.post(.wait(id)) } }
+                fastPath.loop.execute { if self.deliver(delivery, to: id) { self.post(.ready(id)) } }
                 return false
             }
             if fastPath.trySend(delivery.report) { return true }

@@ -24,12 +24,12 @@ extension WatchScope {
 
     /// Returns the scope of the feed that a new watcher of this scope should use, when no feed has exactly this scope.
     ///
-    /// While there are fewer than `exactFeeds` feeds, the result is this scope. Beyond that, the result may be a
-    /// shorter prefix that several watchers share, so that a node has about `2 * exactFeeds` feeds at most. A wider
-    /// feed also receives changes that no watcher needs, so the result has the longest prefix that the prefixes of the
-    /// existing feeds allow.
-    func feedScope(among feeds: some Collection<WatchScope>, exactFeeds: Int) -> WatchScope {
-        guard feeds.count >= exactFeeds else { return self }
+    /// While there are fewer than `maximumExactFeeds` feeds, the result is this scope. Beyond that, the result may be a
+    /// shorter prefix that several watchers share, so that a node has about `2 * maximumExactFeeds` feeds at most. A
+    /// wider feed also receives changes that no watcher needs, so the result has the longest prefix that the prefixes
+    /// of the existing feeds allow.
+    func feedScope(among feeds: some Collection<WatchScope>, maximumExactFeeds: Int) -> WatchScope {
+        guard feeds.count >= maximumExactFeeds else { return self }
         var commonPrefixLengths: [Int] = []
         var prefixLength: Int = 0
         for feed in feeds where feed.includesValues == includesValues {
@@ -37,7 +37,7 @@ extension WatchScope {
             commonPrefixLengths.append(length)
             if !feed.isExactKey, length == feed.prefix.count { prefixLength = max(prefixLength, length) }
         }
-        if feeds.count < 2 * exactFeeds {
+        if feeds.count < 2 * maximumExactFeeds {
             prefixLength = max(
                 prefixLength,
                 commonPrefixLengths.sorted(by: >).dropFirst(Self.minimumFeedsPerSharedPrefix - 1).first ?? 0)

@@ -43,7 +43,7 @@ final class Watcher {
     let partitions: Range<Int>
     let joinedAt: UInt64
     /// Whether the watcher's client has finished with the previous delivery, and is waiting for the next.
-    var isWaiting: Bool = false
+    var isClientWaiting: Bool = false
     /// Whether a heartbeat is due, so that the watcher needs a delivery even without changes.
     var isHeartbeatDue: Bool = false
     private(set) var queuedBytes: Int = 0
@@ -145,7 +145,7 @@ final class Watcher {
 
     /// Attaches the watcher in the partitions where the feed has caught up with it, and detaches it in those where it
     /// has been ahead for too long.
-    func reattachToFeed(now: UInt64) {
+    func updateFeedAttachment(now: UInt64) {
         guard !isAttached else { return }
         for (index, aheadEntry) in aheadPositions {
             if position(in: index) == feed.cursor.versions[index] {
@@ -220,7 +220,7 @@ final class Watcher {
         wasBehind = finalReport.isBehind
         lastDeliveryHadChanges = !queue.isEmpty
         isHeartbeatDue = false
-        isWaiting = false
+        isClientWaiting = false
         return Delivery(
             batches: exchange(&queue, with: []), bytes: exchange(&queuedBytes, with: 0),
             start: exchange(&deliveredCursor, with: finalReport.cursor), finalReport: finalReport)

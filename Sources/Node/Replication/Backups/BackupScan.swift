@@ -69,7 +69,7 @@ struct BackupScan: Sendable {
     ///   - storedVersion: the version that the store has for the key.
     ///   - version: the version of the record that will replace it.
     mutating func preserveOldRecord(
-        _ key: Key, _ storedVersion: Found<Version>, before version: Version, store: some ReplicaStore
+        _ key: Key, _ storedVersion: LookupResult<Version>, before version: Version, store: some ReplicaStore
     ) {
         // If the cut includes the new version, the write completes a transaction or repairs a record. The old record is
         // then not needed, because the scan reads the new record later.
@@ -86,11 +86,11 @@ struct BackupScan: Sendable {
     }
 
     /// Advances the scan, and returns the next records for the client.
-    /// - Parameter keys: how many keys to scan if there were no writes since the last step.
+    /// - Parameter keysToScan: how many keys to scan if there were no writes since the last step.
     /// - Parameter oldestUncommitted: the version of the oldest write that is not in the store yet, because its
     ///   transaction is not committed. The scan waits while the cut includes that write.
     mutating func step(
-        _ request: BackupRequest, keys: Int, oldestUncommitted: Version?, integrity: inout Integrity,
+        _ request: BackupRequest, keysToScan: Int, oldestUncommitted: Version?, integrity: inout Integrity,
         store: some ReplicaStore
     ) -> BackupReply {
         if let failure { return BackupReply(failure) }
@@ -98,10 +98,12 @@ struct BackupScan: Sendable {
         // Fail only this request and keep the scan, because a delayed duplicate of an earlier request also fails this
         // check.
         guard queue.seek(to: offset, acknowledged: request.acknowledged) else { return BackupReply(.lost) }
-        let (before, rangesBefore) = (position, rangeCountAtLastWait)
+        let (positionBefore, rangesBefore) = (position, rangeCountAtLastWait)
         if offset == queue.firstUnsentOffset, oldestUncommitted.map(cut.includes) != true {
             // The scan has to outpace inserts, or it would follow them forever.
-            advance(keys: min(Self.maximumKeysPerStep, keys + 2 * writesSinceStep), integrity: &integrity, store: store)
+            advance(
+                keys: min(Self.maximumKeysPerStep, keysToScan + 2 * writesSinceStep), integrity: &integrity,
+                store: store)
             writesSinceStep = 0
         }
         let records = queue.read(from: offset)
@@ -111,7 +113,7 @@ struct BackupScan: Sendable {
         }
         // After a restart, no page can be verified until the integrity check has read the whole partition. That can
         // take minutes, so the check's progress counts as the scan's progress. Otherwise the client would give up.
-        let isStalled = records.isEmpty && position == before && rangeCountAtLastWait <= rangesBefore
+        let isStalled = records.isEmpty && position == positionBefore && rangeCountAtLastWait <= rangesBefore
         return BackupReply(isStalled ? .waiting : .scanning, records: records, next: next)
     }
 

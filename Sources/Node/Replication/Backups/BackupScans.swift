@@ -43,18 +43,18 @@ struct BackupScans: Sendable {
     }
 
     mutating func step(
-        _ request: BackupRequest, keys: Int, oldestUncommitted: Version?, now: UInt64, integrity: inout Integrity,
+        _ request: BackupRequest, keysToScan: Int, oldestUncommitted: Version?, now: UInt64, integrity: inout Integrity,
         store: some ReplicaStore
     ) -> (reply: BackupReply, corrupt: Key?) {
         guard let index = index(of: request) else { return (BackupReply(.lost), nil) }
         scans[index].rank.lastUsedAt = now
         let reply = scans[index].step(
-            request, keys: keys, oldestUncommitted: oldestUncommitted, integrity: &integrity, store: store)
+            request, keysToScan: keysToScan, oldestUncommitted: oldestUncommitted, integrity: &integrity, store: store)
         return (reply, scans[index].corruptKey.take())
     }
 
     mutating func preserveOldRecord(
-        _ key: Key, _ storedVersion: Found<Version>, before version: Version, store: some ReplicaStore
+        _ key: Key, _ storedVersion: LookupResult<Version>, before version: Version, store: some ReplicaStore
     ) {
         for index in scans.indices { scans[index].preserveOldRecord(key, storedVersion, before: version, store: store) }
     }

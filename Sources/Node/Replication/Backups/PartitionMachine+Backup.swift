@@ -50,7 +50,7 @@ extension PartitionMachine {
         let uncommitted = leadership.transactions.open.first { !$0.isChosen }
         let oldestUncommitted = uncommitted.map { Version(ballot: leadership.ballot, sequence: $0.writes.lowerBound) }
         return replica.backups.step(
-            request, keys: 4 * replica.settings.rangeKeys, oldestUncommitted: oldestUncommitted, now: now,
+            request, keysToScan: 4 * replica.settings.rangeKeys, oldestUncommitted: oldestUncommitted, now: now,
             integrity: &replica.integrity,
             store: store)
     }

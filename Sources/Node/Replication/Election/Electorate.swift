@@ -72,9 +72,9 @@ struct Electorate: Hashable, Sendable {
     /// How many of the current members are in the set.
     func memberCount(_ set: Set) -> Int { (set & members).nonzeroBitCount }
 
-    /// Whether `nodes` contains enough of the nodes in `set`. `size` returns how many are enough, given the size of
-    /// `set`.
-    private func containsEnough(_ nodes: Set, _ set: Set, _ size: (Int) -> Int) -> Bool {
-        (nodes & set).nonzeroBitCount >= size(set.nonzeroBitCount)
+    /// Whether `nodes` contains enough of the nodes in `memberSet`. `requiredCount` returns how many are enough, given
+    /// the size of `memberSet`.
+    private func containsEnough(_ nodes: Set, _ memberSet: Set, _ requiredCount: (Int) -> Int) -> Bool {
+        (nodes & memberSet).nonzeroBitCount >= requiredCount(memberSet.nonzeroBitCount)
     }
 }

@@ -15,7 +15,7 @@ struct Candidacy: Sendable {
     /// The digest of each member in `promises` at the time of its promise, by member index.
     var digests: [Int: PartitionDigest] = [:]
     /// The transaction records that came with the promises, by member index.
-    var transactionRecords: [Int: Found<Register>] = [:]
+    var transactionRecords: [Int: LookupResult<Register>] = [:]
     var sentAt: UInt64
     var timesOutAt: UInt64
 }
@@ -45,7 +45,7 @@ extension PartitionMachine {
                 self.candidacy = nil
                 if candidacy.phase == .preparing { timedOutCandidacyCount += 1 }
                 scheduleElection(now: turn.now, isFirstAttempt: false)
-            } else if turn.now >= candidacy.sentAt + replica.settings.retransmit / 2 {
+            } else if turn.now >= candidacy.sentAt + replica.settings.retransmitTimeout / 2 {
                 self.candidacy?.sentAt = turn.now
                 resendElectionRequests(candidacy, in: &turn)
                 prepareIfSupported(in: &turn)
@@ -92,7 +92,7 @@ extension PartitionMachine {
         // If the read quorum is small, other members may still be in contact with a leader, so they get a short time to
         // reject the pre-vote.
         let hasWaitedForRejections =
-            turn.now + replica.settings.electionTimeout >= candidacy.timesOutAt + replica.settings.retransmit
+            turn.now + replica.settings.electionTimeout >= candidacy.timesOutAt + replica.settings.retransmitTimeout
         let reachable = replica.reachable
         guard
             hasWaitedForRejections || replica.electorate.isMajority(candidacy.preVotes)
@@ -156,7 +156,7 @@ extension PartitionMachine {
     }
 
     mutating func handlePromise(
-        _ digest: PartitionDigest, _ register: Found<Register>, by index: Int, _ header: Header,
+        _ digest: PartitionDigest, _ register: LookupResult<Register>, by index: Int, _ header: Header,
         in turn: inout Turn<some ReplicaStore>
     ) {
         if leadership?.ballot == header.ballot {

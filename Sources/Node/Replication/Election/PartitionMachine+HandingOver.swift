@@ -10,7 +10,7 @@ extension PartitionMachine {
             turn.now >= leadershipRequestedAt + 2 * replica.settings.electionTimeout
         else { return }
         leadershipRequestedAt = turn.now
-        replica.send(.wishToLead, to: leader, in: &turn)
+        replica.send(.leadershipRequest, to: leader, in: &turn)
     }
 
     /// Handles the preferred leader's request for a leadership transfer. The leader agrees only if that member is in
@@ -31,12 +31,12 @@ extension PartitionMachine {
             !replica.stoppingNodes.contains(node),
             let index = replica.electorate.index(of: node), leadership?.isInSync(index) == true
         else { return }
-        let deadline = now + replica.settings.drain
+        let deadline = now + replica.settings.proposalDrainTimeout
         _ = leadership?.scheduleStepDown(.transfer(node), deadline: deadline)
     }
 
     /// Whether this node is the leader and plans to step down.
-    public var isClosing: Bool { leadership?.plannedStepDown != nil }
+    public var isSteppingDown: Bool { leadership?.plannedStepDown != nil }
 
     /// Delays a planned step-down: while `isDelayed` is set, the leader does not step down before the deadline of the
     /// plan. No safety rule depends on this delay.
@@ -118,7 +118,8 @@ extension Leadership {
         if !isStopping { replica.keepsLeadershipUntil = now + (isCorrupt ? 4 : 16) * settings.electionTimeout }
         // A stopping node waits until its proposals in flight are chosen, so that no client gets an unknown outcome.
         plannedStepDown = PlannedStepDown(
-            reason: .transfer(electorate.nodes[successor]), deadline: now + (isStopping ? 8 : 1) * settings.drain)
+            reason: .transfer(electorate.nodes[successor]),
+            deadline: now + (isStopping ? 8 : 1) * settings.proposalDrainTimeout)
     }
 
     /// Whether to transfer leadership now because the disk is full. The transfer is repeated only periodically, because

@@ -19,7 +19,8 @@ extension PartitionMachine {
         {
             guard pendingMembership == nil else { return }
             pendingMembership = (
-                membership, until: turn.now + replica.settings.drain + 2 * replica.settings.heartbeatInterval
+                membership,
+                until: turn.now + replica.settings.proposalDrainTimeout + 2 * replica.settings.heartbeatInterval
             )
             replica.send(.install(membership), to: leader, in: &turn)
         } else {
@@ -87,15 +88,16 @@ extension PartitionMachine {
     /// Stops proposing. Once nothing is in flight, or at the deadline, takes the action that `reason` specifies.
     mutating func scheduleStepDown(_ reason: Leadership.PlannedStepDown.Reason, in turn: inout Turn<some ReplicaStore>)
     {
-        let isScheduled = leadership?.scheduleStepDown(reason, deadline: turn.now + replica.settings.drain)
+        let isScheduled = leadership?.scheduleStepDown(
+            reason, deadline: turn.now + replica.settings.proposalDrainTimeout)
         if isScheduled == true { stepDownIfDrained(in: &turn) }
     }
 
     mutating func stepDownIfDrained(in turn: inout Turn<some ReplicaStore>) {
-        guard let leadership, let closing = leadership.plannedStepDown,
-            leadership.isDrained && !leadership.isStepDownDelayed || turn.now >= closing.deadline
+        guard let leadership, let plannedStepDown = leadership.plannedStepDown,
+            leadership.isDrained && !leadership.isStepDownDelayed || turn.now >= plannedStepDown.deadline
         else { return }
-        switch closing.reason {
+        switch plannedStepDown.reason {
         case .membershipChange(let membership):
             let successor = successor(under: membership)
             adoptIfNewer(membership, in: &turn)
@@ -109,7 +111,7 @@ extension PartitionMachine {
             // The transfer is cancelled, because a successor elected now would leave in-flight proposals with an
             // unknown outcome.
             self.leadership?.plannedStepDown = nil
-        case .transfer where turn.now < closing.deadline && leadership.hasLargeFinishedTransactionRecord:
+        case .transfer where turn.now < plannedStepDown.deadline && leadership.hasLargeFinishedTransactionRecord:
             self.leadership?.proposeTransactionRecord(of: &replica, in: &turn)
         case .transfer(let successor):
             replica.send(.handOver, to: successor, in: &turn)

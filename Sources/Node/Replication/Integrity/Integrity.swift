@@ -58,7 +58,7 @@ struct Integrity: Sendable {
 
     mutating func markCorrupt(store: some ReplicaStore) {
         guard quarantineVersion == nil else { return }
-        quarantineVersion = store.newest
+        quarantineVersion = store.highestVersion
         isQuarantineSaved = false
     }
 
@@ -98,7 +98,7 @@ struct Integrity: Sendable {
         guard case .intact(let page) = attestation else { return attestation }
         let entries = page.entries.drop { entry in after.map { entry.key <= $0 } ?? false }
             .filter { buckets & PartitionDigest.bit(of: $0.key) != 0 }
-        return .intact(store.walked(WalkPage(entries: Array(entries), next: page.next), after: after))
+        return .intact(store.finishWalkPage(WalkPage(entries: Array(entries), next: page.next), after: after))
     }
 
     /// The exclusive lower bound of the key's range.

@@ -24,7 +24,7 @@ struct RangeSums: Sendable {
         /// The inclusive upper bound; `nil` for the last range.
         let upperBound: Key?
         /// A copy of the first bytes of `upperBound`, so that a search need not fetch a key from memory at every step.
-        let upperBoundHead: KeySortPrefix
+        let upperBoundSortPrefix: KeySortPrefix
         var sum: UInt64
         /// The estimated number of keys in the range, which is used to size scans.
         var count: Int
@@ -35,7 +35,7 @@ struct RangeSums: Sendable {
             self.sum = sum
             self.count = count
             self.state = state
-            upperBoundHead = KeySortPrefix(upperBound?.bytes ?? [])
+            upperBoundSortPrefix = KeySortPrefix(upperBound?.bytes ?? [])
         }
     }
 
@@ -187,7 +187,8 @@ struct RangeSums: Sendable {
             // `middle` is never the last range, which has no upper bound.
             let middle = (low + high) / 2
             let isBefore: Bool =
-                ranges[middle].upperBoundHead.precedes(head) ?? ranges[middle].upperBound.map { $0 < key } ?? false
+                ranges[middle].upperBoundSortPrefix.precedes(head) ?? ranges[middle].upperBound.map { $0 < key }
+                ?? false
             if isBefore { low = middle + 1 } else { high = middle }
         }
         return low

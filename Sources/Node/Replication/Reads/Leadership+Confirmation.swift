@@ -73,7 +73,7 @@ extension Leadership {
         while let read = waiters.takeRead(before: proposals.firstUnchosen) { turn.respond(read.id, read.outcome) }
         guard knowsAllKeys, waiters.hasBarriers else { return }
         for id in waiters.takeBarriers(confirmedUpTo: confirmation.confirmedRound, before: proposals.firstUnchosen) {
-            turn.respond(id, .passed)
+            turn.respond(id, .barrierPassed)
         }
     }
 }

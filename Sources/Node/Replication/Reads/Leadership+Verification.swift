@@ -32,7 +32,9 @@ extension Leadership {
         for key in keys.dropFirst(waiting.claimedKeyCount) {
             waiting.claimedKeyCount += 1
             let written = proposals.newestInFlight(key).map { Version(ballot: ballot, sequence: $0) }
-            guard !replica.claims.addKey(key, in: round, written: written, isForWrite: isWrite) else { continue }
+            guard !replica.claims.addKeyAndCheckVerified(key, in: round, written: written, isForWrite: isWrite) else {
+                continue
+            }
             (isVerified, remainingKeys) = (false, remainingKeys - 1)
             if remainingKeys <= 0 { break }
         }

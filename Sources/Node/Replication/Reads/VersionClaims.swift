@@ -65,7 +65,7 @@ struct VersionClaims: Sendable {
     /// Adds the key to the claim of `round`, which is the next round to be sent. Returns whether the key's version is
     /// verified already.
     /// - Parameter written: the version of a write in flight, which the leader knows without its backend.
-    mutating func addKey(_ key: Key, in round: UInt64, written: Version?, isForWrite: Bool) -> Bool {
+    mutating func addKeyAndCheckVerified(_ key: Key, in round: UInt64, written: Version?, isForWrite: Bool) -> Bool {
         if let index = entries.index(forKey: key) {
             entries.values[index].lastNeededRound = round
             if isForWrite { entries.values[index].isForWrite = true }

@@ -19,7 +19,7 @@ extension Leadership {
         for (index, node) in replica.electorate.nodes.enumerated()
         where comparison.awaitedParticipants & Electorate.bit(at: index) != 0 {
             let outgoingRequest = Message.recentVersions(
-                round: sync.round, buckets: comparison.listedKeys == nil ? sync.buckets : 0, asPromised: true,
+                round: sync.round, buckets: comparison.listedKeys == nil ? sync.buckets : 0, asOfPromise: true,
                 keys: comparison.requestedKeys[index] ?? [])
             replica.send(outgoingRequest, to: node, in: &turn)
         }
@@ -66,7 +66,7 @@ extension Leadership {
         guard comparison.awaitedParticipants != 0 else {
             return finishRecentComparison(comparison, of: &replica, in: &turn)
         }
-        sync?.round = replica.newWalkRound()
+        sync?.round = replica.newSyncRound()
         sync?.sentAt = turn.now
         sync?.comparison = comparison
         requestRecentVersions(of: &replica, in: &turn)
@@ -89,13 +89,13 @@ extension Leadership {
     /// buckets.
     mutating func resolveRecentKeys(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let bucketsToWalk = sync?.bucketsToWalk, sync?.isWalking == false, sync?.comparison == nil else { return }
-        self.sync?.isComparing = true
+        self.sync?.isResolvingKeys = true
         while let unresolvedCount = self.sync?.unresolvedKeys.count, unresolvedCount < replica.settings.syncWindow,
             let next = self.sync?.keysToResolve.popLast()
         {
             resolveKey(next, of: &replica, in: &turn)
         }
-        self.sync?.isComparing = false
+        self.sync?.isResolvingKeys = false
         guard self.sync?.keysToResolve.isEmpty == true else { return }
         beginWalk(bucketsToWalk, of: &replica, in: &turn)
         completeSyncIfResolved(of: &replica, in: &turn)

@@ -25,9 +25,9 @@ extension Leadership {
     ) {
         guard !repair.unacknowledgedPages.isEmpty else { return }
         let member = Electorate.bit(at: repair.member)
-        var round = ResendRound(peers, among: member, now: turn.now)
+        var resendRound = ResendRound(peers, among: member, now: turn.now)
         for page in repair.unacknowledgedPages {
-            guard round.membersWithBudget != 0 else { break }
+            guard resendRound.membersWithBudget != 0 else { break }
             var records: [KeyRecord] = []
             for entry in page.entries {
                 if case .found(let record) = turn.store.record(of: entry.key), record.version == entry.version {
@@ -40,9 +40,9 @@ extension Leadership {
             guard !records.isEmpty else { continue }
             replica.send(
                 .copyAll(round: page.round, records), to: replica.electorate.nodes[repair.member], in: &turn)
-            round.spend(page.bytes, on: member)
+            resendRound.spend(page.bytes, on: member)
         }
-        round.end(&peers, now: turn.now, minimumInterval: replica.settings.retransmit)
+        resendRound.end(&peers, now: turn.now, minimumInterval: replica.settings.retransmitTimeout)
     }
 
     private mutating func startRepair(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
@@ -59,14 +59,14 @@ extension Leadership {
         if startedEmpty {
             // Recent changes would not help with an empty member, and are slow to search. Instead, the repair walks
             // through all of this node's keys.
-            repair = Repair(member: member, emptyIn: buckets, round: replica.newWalkRound(), sentAt: turn.now)
+            repair = Repair(member: member, emptyIn: buckets, round: replica.newSyncRound(), sentAt: turn.now)
         } else {
             // Mark this moment in the recent changes, so that this node's versions as of the request remain available
             // even if it writes before the response arrives.
-            replica.recordDigestAtPromise(store: turn.store)
+            replica.markRecentChanges(store: turn.store)
             let requestedKeys = replica.recentChanges.list(buckets: buckets, atMark: true).map(\.key)
             repair = Repair(
-                member: member, buckets: buckets, requestedKeys: requestedKeys, round: replica.newWalkRound(),
+                member: member, buckets: buckets, requestedKeys: requestedKeys, round: replica.newSyncRound(),
                 sentAt: turn.now)
         }
         sendRepairRequest(of: &replica, in: &turn)
@@ -78,7 +78,7 @@ extension Leadership {
         let outgoingRequest: Message
         if let keys = repair.requestedKeys {
             outgoingRequest = .recentVersions(
-                round: repair.round, buckets: repair.buckets, asPromised: false, keys: keys)
+                round: repair.round, buckets: repair.buckets, asOfPromise: false, keys: keys)
         } else {
             outgoingRequest = .walk(round: repair.round, buckets: repair.bucketsToWalk, after: repair.walkPosition)
             self.repair?.requestedRound = repair.round
@@ -133,7 +133,7 @@ extension Leadership {
             case .intact(let ours) = replica.integrity.walk(
                 buckets: repair.bucketsToWalk, after: repair.walkPosition, store: turn.store)
         else { return }
-        self.repair?.compare(ours, theirs, round: replica.newWalkRound())
+        self.repair?.compare(ours, theirs, round: replica.newSyncRound())
     }
 
     /// Handles the acknowledgement of a page of copies by the member under repair. Returns the page's entries if it was
@@ -182,7 +182,7 @@ extension Leadership {
         while !isPostponed, repair?.hasHalfOfWindowFree(window) == true, repair?.differingKeys.isEmpty == false,
             proposedBytes <= window.maximumBytes
         {
-            var page = Repair.Page(round: replica.newWalkRound())
+            var page = Repair.Page(round: replica.newSyncRound())
             var records: [KeyRecord] = []
             while !isPostponed, !page.isFull(window), proposedBytes <= window.maximumBytes,
                 let entry = repair?.differingKeys.popLast()

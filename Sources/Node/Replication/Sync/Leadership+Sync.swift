@@ -24,7 +24,7 @@ extension Leadership {
             peers[index].lackingBuckets &= ~buckets
             if peers[index].lackingBuckets == 0 { peers[index].startedEmpty = false }
         }
-        sync = Sync(participants, buckets: buckets, round: replica.newWalkRound(), now: turn.now)
+        sync = Sync(participants, buckets: buckets, round: replica.newSyncRound(), now: turn.now)
         compareRecentChanges(of: &replica, in: &turn)
     }
 
@@ -100,7 +100,7 @@ extension Leadership {
     mutating func beginWalk(
         _ buckets: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
-        sync?.beginWalk(buckets, round: replica.newWalkRound(), now: turn.now)
+        sync?.beginWalk(buckets, round: replica.newSyncRound(), now: turn.now)
         if buckets != 0 { requestPages(of: &replica, in: &turn) }
     }
 
@@ -154,7 +154,7 @@ extension Leadership {
         guard sync != nil else { return }
         sync?.walkPosition = comparedUpTo
         sync?.isWalkFinished = comparedUpTo == nil
-        sync?.round = replica.newWalkRound()
+        sync?.round = replica.newSyncRound()
         sync?.sentAt = turn.now
         if comparedUpTo != nil { requestPages(of: &replica, in: &turn) }
         completeSyncIfResolved(of: &replica, in: &turn)
@@ -204,14 +204,14 @@ extension Leadership {
 
     mutating func keyResolvedInSync(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>)
     {
-        guard sync != nil, sync?.unresolvedKeys.remove(key) != nil, sync?.isComparing == false else { return }
+        guard sync != nil, sync?.unresolvedKeys.remove(key) != nil, sync?.isResolvingKeys == false else { return }
         resolveRecentKeys(of: &replica, in: &turn)
         compareSyncPages(of: &replica, in: &turn)
         completeSyncIfResolved(of: &replica, in: &turn)
     }
 
     mutating func completeSyncIfResolved(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        guard let sync, sync.isWalkFinished, !sync.isComparing, sync.unresolvedKeys.isEmpty else { return }
+        guard let sync, sync.isWalkFinished, !sync.isResolvingKeys, sync.unresolvedKeys.isEmpty else { return }
         self.sync = nil
         // The participants now have the same records, except where `markPossiblyMissing` recorded a difference.
         completeSync(of: &replica, in: &turn)
@@ -227,7 +227,7 @@ extension Leadership {
 
     mutating func tickSync(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let sync else { return }
-        let isResendDue = turn.now >= sync.sentAt + replica.settings.retransmit
+        let isResendDue = turn.now >= sync.sentAt + replica.settings.retransmitTimeout
         if !sync.isWalkFinished, isResendDue {
             self.sync?.sentAt = turn.now
             requestRecentVersions(of: &replica, in: &turn)

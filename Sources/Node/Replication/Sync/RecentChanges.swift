@@ -40,6 +40,7 @@ struct RecentChanges: Sendable {
     /// The version after which the list is complete: it contains every record with a higher version that this node
     /// stored or purged. `nil` if there is no such version.
     var completeAfter: Version?
+    /// The most recently stored records, with their values, which a new leader reports to watchers.
     private(set) var records: RecentRecords
     var unseenChanges = UnseenChanges()
     /// The key and version that this leader is about to restamp, which means to rewrite under its own ballot.
@@ -49,14 +50,16 @@ struct RecentChanges: Sendable {
     private static let averageRecordBytes = 128
 
     /// - Parameters:
-    ///   - last: the changes known from before a restart, oldest first.
-    ///   - newest: an upper bound for the versions stored so far; `nil` if none is known.
-    init(capacity: Int, last: [RecentVersions.Entry] = [], newest: Version? = nil) {
-        completeAfter = newest
+    ///   - lastChanges: the changes known from before a restart, oldest first.
+    ///   - highestVersion: an upper bound for the versions stored so far; `nil` if none is known.
+    init(capacity: Int, lastChanges: [RecentVersions.Entry] = [], highestVersion: Version? = nil) {
+        completeAfter = highestVersion
         self.capacity = max(0, capacity)
         records = RecentRecords(maximumBytes: self.capacity * Self.averageRecordBytes)
-        changesBeforeMark = last.suffix(self.capacity).map { Change(key: $0.key, before: nil, after: $0.version) }
-        droppedChanges = last.dropLast(self.capacity).suffix(Self.minimumRememberedCount)
+        changesBeforeMark = lastChanges.suffix(self.capacity).map {
+            Change(key: $0.key, before: nil, after: $0.version)
+        }
+        droppedChanges = lastChanges.dropLast(self.capacity).suffix(Self.minimumRememberedCount)
     }
 
     /// Adds one change. O(1) amortised.

@@ -61,7 +61,7 @@ extension ReplicaState {
     }
 }
 
-extension Found<Version> {
+extension LookupResult<Version> {
     /// The version in the form in which members report it to each other: `nil` if the record is absent, `.zero` if it
     /// is corrupt or unreadable.
     var reportedVersion: Version? {

@@ -12,6 +12,7 @@ struct Repair: Sendable {
     var differingKeys: [RecentVersions.Entry] = []
     /// A bit mask of the buckets in which the member differs in keys other than the recently changed ones.
     var bucketsToWalk: UInt64 = 0
+    /// The ID of the current request to the member, which the response repeats. Not a count of passes over the keys.
     var round: UInt64
     /// The last `round` in which a page of the walk was requested from the member.
     var requestedRound: UInt64 = 0

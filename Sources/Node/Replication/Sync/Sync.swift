@@ -15,7 +15,7 @@ struct Sync: Sendable {
     /// order.
     var keysToResolve: [KeyVersions] = []
     /// Whether the loop that resolves the recently changed keys is running, so that it is not reentered.
-    var isComparing = false
+    var isResolvingKeys = false
     /// A bit mask of the buckets in which the participants differ in keys other than the recently changed ones.
     var bucketsToWalk: UInt64
     var isWalking = false

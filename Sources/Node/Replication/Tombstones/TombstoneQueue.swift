@@ -18,6 +18,7 @@ struct TombstoneQueue: Sendable {
     /// The keys of `candidates` in the order in which they are due, without duplicates.
     private var order: ArraySlice<(key: Key, dueAt: UInt64)> = []
 
+    /// Whether the queue has enough free space for the tombstones that a `TombstoneSearch` finds.
     var hasSpaceForSearch: Bool { candidates.count <= Self.maximumCount / 2 }
 
     /// Adds a candidate. Returns `false` if the queue is full.

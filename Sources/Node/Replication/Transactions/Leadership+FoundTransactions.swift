@@ -10,7 +10,7 @@ extension Leadership {
     /// records are readable, the partition continues without the transactions that only the unreadable records listed,
     /// as it does after the loss of too many disks.
     mutating func handleTransactionRecord(
-        _ register: Found<Register>, by index: Int, of replica: inout ReplicaState,
+        _ register: LookupResult<Register>, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
         if !register.isDefinite { transactions.outdatedMembers |= Electorate.bit(at: index) }
@@ -119,6 +119,6 @@ extension Leadership {
         let entry = Register.Entry(
             expected: expected.sorted { $0.key < $1.key }.map { Register.Expectation(key: $0.key, version: $0.value) },
             writes: writes)
-        beginTransaction(entry, .passed, operation: nil, of: &replica, in: &turn)
+        beginTransaction(entry, .barrierPassed, operation: nil, of: &replica, in: &turn)
     }
 }

@@ -145,8 +145,8 @@ extension Leadership {
         for (index, write) in entry.writes.enumerated() {
             proposals.append(
                 Proposals.Proposal(
-                    key: write.key, record: write.record, acks: 0, operation: nil, number: nil,
-                    bytes: write.record.value?.count ?? 0, transactionRole: .held,
+                    key: write.key, record: write.record, acks: 0, operation: nil, counterValue: nil,
+                    bytes: write.record.value?.count ?? 0, transactionRole: .withheld,
                     groupSize: UInt16(clamping: entry.writes.count - index), sentAt: turn.now))
             transactions.withheldWrites[write.key] = write.record
         }
@@ -173,7 +173,8 @@ extension Leadership {
         transactions.newestRecord = register
         proposals.append(
             Proposals.Proposal(
-                key: .transactionRecord, record: nil, acks: 0, operation: nil, number: nil, bytes: transactions.bytes,
+                key: .transactionRecord, record: nil, acks: 0, operation: nil, counterValue: nil,
+                bytes: transactions.bytes,
                 sentAt: turn.now))
         replica.sendToOthers(.register(register), in: &turn)
         replica.save(register, store: &turn.store)

@@ -169,7 +169,7 @@ struct Transactions: Sendable {
             check.require(isRecordInFlight, else: "a transaction waits although no register is in flight")
             check.require(
                 transaction.writes.allSatisfy {
-                    proposals.retained.contains($0) && proposals[$0].transactionRole == .held
+                    proposals.retained.contains($0) && proposals[$0].transactionRole == .withheld
                 },
                 else: "a write was released before its transaction was chosen")
         }

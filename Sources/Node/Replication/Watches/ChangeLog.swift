@@ -39,11 +39,11 @@ struct ChangeLog: Sendable {
     /// - Parameters:
     ///   - ballot: the leader's ballot.
     ///   - nextSequence: the leader's first unchosen proposal, or its next proposal if all are chosen.
-    ///   - proposed: the leader's last proposal.
-    init(ballot: Ballot, nextSequence: UInt64, proposed: UInt64, now: UInt64) {
-        startVersion = Version(ballot: ballot, sequence: proposed)
+    ///   - lastProposedSequence: the leader's last proposal.
+    init(ballot: Ballot, nextSequence: UInt64, lastProposedSequence: UInt64, now: UInt64) {
+        startVersion = Version(ballot: ballot, sequence: lastProposedSequence)
         self.nextSequence = nextSequence
-        lastSequenceBeforeCreation = proposed
+        lastSequenceBeforeCreation = lastProposedSequence
         lastRequestAt = now
     }
 
@@ -92,7 +92,7 @@ struct ChangeLog: Sendable {
     mutating func inherit(_ history: ChangeHistory, under ballot: Ballot) {
         isProvisional = false
         guard startVersion <= Version(ballot: ballot, sequence: 0), history.floor < startVersion else { return }
-        predecessorEnds = history.ends
+        predecessorEnds = history.lastVersions
         prepend(history.changes.filter { $0.record.version <= startVersion }, downTo: history.floor)
     }
 
@@ -107,7 +107,7 @@ struct ChangeLog: Sendable {
             bytes += entry.bytes + 16
             if bytes > maximumBytes { floor = max(floor, entry.record.version) }
         }
-        return ChangeHistory(floor: floor, changes: entries.filter { $0.record.version > floor }, ends: ends)
+        return ChangeHistory(floor: floor, changes: entries.filter { $0.record.version > floor }, lastVersions: ends)
     }
 
     /// Whether a version of an earlier leader falls in a gap between two inherited logs, where no change was committed.

@@ -15,7 +15,7 @@ extension Leadership {
             return .restamped(recent.pendingRestamp?.key == key ? recent.pendingRestamp?.version ?? .zero : .zero)
         }
         if !knowsAllKeys {
-            recent.recordUnreadWrite(key, over: store.version(of: key).reportedVersion ?? .zero, under: ballot)
+            recent.recordWriteBeforeSync(key, over: store.version(of: key).reportedVersion ?? .zero, under: ballot)
         }
         return .written
     }

@@ -85,7 +85,7 @@ extension Leadership {
     /// - Parameter floor: the version at which the log starts now.
     private mutating func extendLog(
         after version: Version, downFrom floor: Version, of replica: inout ReplicaState, store: some ReplicaStore
-    ) -> Found<Void> {
+    ) -> LookupResult<Void> {
         let recent = replica.recentChanges
         guard recent.hasAllChanges(after: version, under: ballot) else { return .absent }
         let changed = recent.changedKeys(after: version)
@@ -118,7 +118,7 @@ extension Leadership {
         _ key: Key, _ versions: [Version], recentRecords: [Version: RecentRecords.Entry],
         of replica: inout ReplicaState,
         store: some ReplicaStore
-    ) -> Found<[RecentRecords.Entry]> {
+    ) -> LookupResult<[RecentRecords.Entry]> {
         var entries: [RecentRecords.Entry] = []
         for (index, version) in versions.enumerated() {
             if let entry = recentRecords[version] {
@@ -180,7 +180,8 @@ extension Leadership {
     private mutating func beginLog(now: UInt64) {
         if changeLog == nil {
             changeLog = ChangeLog(
-                ballot: ballot, nextSequence: proposals.firstUnchosen, proposed: proposals.next - 1, now: now)
+                ballot: ballot, nextSequence: proposals.firstUnchosen, lastProposedSequence: proposals.next - 1,
+                now: now)
         }
         changeLog?.isProvisional = false
     }

@@ -6,12 +6,12 @@ public struct ChangeHistory: Hashable, Sendable {
     public var floor: Version
     public var changes: [ChosenChange]
     /// The last version written by each of the leaders that contributed to this log, oldest first.
-    public var ends: [Version]
+    public var lastVersions: [Version]
 
-    public init(floor: Version, changes: [ChosenChange], ends: [Version]) {
+    public init(floor: Version, changes: [ChosenChange], lastVersions: [Version]) {
         self.floor = floor
         self.changes = changes
-        self.ends = ends
+        self.lastVersions = lastVersions
     }
 }
 
@@ -78,8 +78,8 @@ struct LogTransfer: Sendable {
         guard var current = election, current.ballot == ballot else { return }
         // Keep the lowest ballot, because a repeated promise can report the new leader itself.
         current.followedBallots[node] = min(leader, current.followedBallots[node] ?? leader)
-        if !current.isHistoryTaken, let end = history?.ends.last, end.ballot < ballot,
-            end > current.history?.ends.last ?? .zero
+        if !current.isHistoryTaken, let end = history?.lastVersions.last, end.ballot < ballot,
+            end > current.history?.lastVersions.last ?? .zero
         {
             current.history = history
         }
@@ -98,7 +98,7 @@ struct LogTransfer: Sendable {
     /// Returns the previous leader's log once the election proves that the log ends where the new leadership begins.
     /// Returns `nil` before that, and after the log has been taken.
     mutating func takeHistory(_ electorate: Electorate) -> ChangeHistory? {
-        guard let current = election, !current.isHistoryTaken, let end = current.history?.ends.last,
+        guard let current = election, !current.isHistoryTaken, let end = current.history?.lastVersions.last,
             current.directlyFollows(end.ballot, electorate)
         else { return nil }
         election?.history = nil

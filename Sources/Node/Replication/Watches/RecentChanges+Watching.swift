@@ -13,8 +13,8 @@ extension RecentChanges {
     /// After a wipe, the list is complete again from this ballot on: this node stores every later write, and no later
     /// tombstone is purged before this node has stored it.
     mutating func beginBallot(_ ballot: Ballot) {
-        if let incomplete = unseenChanges.clearWritesBeforeSync(isComplete: false) {
-            markIncomplete(before: incomplete)
+        if let unsyncedBallot = unseenChanges.clearWritesBeforeSync(isComplete: false) {
+            markIncomplete(before: unsyncedBallot)
         }
         if completeAfter == nil { completeAfter = Version(ballot: ballot, sequence: 0) }
     }
@@ -45,7 +45,7 @@ extension RecentChanges {
 
     /// Records that this node, leading under `ballot`, writes the key before it knows the other members' versions.
     /// - Parameter previousVersion: this node's version of the key before the write.
-    mutating func recordUnreadWrite(_ key: Key, over previousVersion: Version, under ballot: Ballot) {
+    mutating func recordWriteBeforeSync(_ key: Key, over previousVersion: Version, under ballot: Ballot) {
         if !unseenChanges.addWriteBeforeSync(key, over: previousVersion, under: ballot) {
             markIncomplete(before: ballot)
         }
@@ -103,9 +103,9 @@ extension RecentChanges {
         }
         func isMissedByWatcher(_ candidate: Version) -> Bool { candidate > version && candidate.ballot < ballot }
         guard unseenChanges.versions.allSatisfy({ !isMissedByWatcher($0) || stored.contains($0) }) else { return false }
-        let missed = stored.filter(isMissedByWatcher).sorted()
-        guard !missed.isEmpty else { return hasSeenChange(of: version) }
-        return missed.enumerated().allSatisfy { index, next in
+        let missedByWatcher = stored.filter(isMissedByWatcher).sorted()
+        guard !missedByWatcher.isEmpty else { return hasSeenChange(of: version) }
+        return missedByWatcher.enumerated().allSatisfy { index, next in
             next.ballot == version.ballot && next.sequence == version.sequence + UInt64(index) + 1
         }
     }

@@ -7,11 +7,11 @@ struct CommitDelay: Sendable {
     private var groupStartedAt: UInt64?
     private var previousGroupDuration: UInt64 = 0
 
-    mutating func tick(firstUncommitted: UInt64, next: UInt64, now: UInt64) {
+    mutating func tick(firstUncommitted: UInt64, nextSequence: UInt64, now: UInt64) {
         guard firstUncommitted >= groupEndSequence else { return }
         previousGroupDuration = now - (groupStartedAt ?? now)
-        groupEndSequence = next
-        groupStartedAt = firstUncommitted < next ? now : nil
+        groupEndSequence = nextSequence
+        groupStartedAt = firstUncommitted < nextSequence ? now : nil
     }
 
     /// Returns how long the current group has been waiting or how long the previous group took, whichever is longer.

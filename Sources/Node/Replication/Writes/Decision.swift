@@ -28,7 +28,7 @@ enum Decision {
         case .increment(_, let amount, let expiresAt):
             self = Decision(adding: amount, to: live, expiresAt: expiresAt)
         case .barrier, .transaction:
-            self = .respond(.passed)
+            self = .respond(.barrierPassed)
         }
     }
 

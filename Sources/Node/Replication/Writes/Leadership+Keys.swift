@@ -74,7 +74,7 @@ extension Leadership {
         case .corrupt, .unreadable: return
         }
         // Like any member's response, the leader's own is valid only once the reported record is durable.
-        turn.sendWhenDurable(.known(round: query.round, key, localRecord), to: replica.localNode, replica.header)
+        turn.sendWhenDurable(.queryResult(round: query.round, key, localRecord), to: replica.localNode, replica.header)
         queries[key]?.hasOwnResponse = true
     }
 
@@ -201,9 +201,9 @@ extension Leadership {
     /// make runs irreproducible.
     mutating func resendQueriesAndCopies(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard !queries.isEmpty || !copies.isEmpty else { return }
-        let (now, timeout) = (turn.now, replica.settings.retransmit)
+        let (now, timeout) = (turn.now, replica.settings.retransmitTimeout)
         let overdueKeys = queries.filter { _, query in
-            now >= query.sentAt + timeout && !queryResponses.isQueued(query.round, now: now, timeout: timeout)
+            now >= query.sentAt + timeout && !queryResponses.isRequestQueued(query.round, now: now, timeout: timeout)
         }.keys.sorted()
         for key in overdueKeys.prefix(2_048) {
             if let query = queries[key], replica.electorate.intersectsEveryWriteQuorum(query.respondedMembers) {
@@ -230,6 +230,6 @@ extension Leadership {
             replica.sendToOthers(.copy(key, copy.record), among: missing, in: &turn)
             round.spend(bytes, on: missing)
         }
-        round.end(&peers, now: turn.now, minimumInterval: replica.settings.retransmit)
+        round.end(&peers, now: turn.now, minimumInterval: replica.settings.retransmitTimeout)
     }
 }

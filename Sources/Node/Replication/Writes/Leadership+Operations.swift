@@ -92,7 +92,8 @@ extension Leadership {
                 return finish(waiting, .rejected(.full), in: &turn)
             }
             propose(
-                key, value: value, expiresAt: expiresAt, operation: waiting.id, number: number, of: &replica, in: &turn)
+                key, value: value, expiresAt: expiresAt, operation: waiting.id, counterValue: number, of: &replica,
+                in: &turn)
             if case .put(_, _, _, .renewal) = waiting.operation, value == current?.value {
                 proposals.markLastAsRenewal()
             }

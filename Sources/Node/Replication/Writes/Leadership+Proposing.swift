@@ -4,7 +4,7 @@ import KVProtocols
 extension Leadership {
     /// Assigns a version to a record and sends it to all members, in parallel with this node's own disk write.
     mutating func propose(
-        _ key: Key, value: [UInt8]?, expiresAt: UInt64, operation: UInt64? = nil, number: Int64? = nil,
+        _ key: Key, value: [UInt8]?, expiresAt: UInt64, operation: UInt64? = nil, counterValue: Int64? = nil,
         of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         let sequence = proposals.next
@@ -14,7 +14,8 @@ extension Leadership {
             key: key, version: Version(ballot: ballot, sequence: sequence), value: value, expiresAt: expiresAt)
         proposals.append(
             Proposals.Proposal(
-                key: key, record: record, acks: 0, operation: operation, number: number, bytes: value?.count ?? 0,
+                key: key, record: record, acks: 0, operation: operation, counterValue: counterValue,
+                bytes: value?.count ?? 0,
                 sentAt: turn.now))
         sendAndStore(key, record, origin, of: &replica, in: &turn)
     }
@@ -25,7 +26,7 @@ extension Leadership {
         of key: Key, at expiresAt: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         expirations[proposals.next] = Expiration(
-            key: key, expiresAt: expiresAt, value: turn.store.record(of: key).value?.value)
+            key: key, expiresAt: expiresAt, valuePrefix: turn.store.record(of: key).value?.value)
         propose(key, value: nil, expiresAt: expiresAt, of: &replica, in: &turn)
     }
 
@@ -79,7 +80,7 @@ extension Leadership {
                 id,
                 .written(
                     version, acks: electorate.memberCount(proposal.acks), required: electorate.writeQuorumSize,
-                    value: proposal.number))
+                    value: proposal.counterValue))
         }
         if let record = proposal.record, record.isTombstone {
             queueForPurge(proposal.key, version, of: replica, now: turn.now)
@@ -100,7 +101,7 @@ extension Leadership {
     /// dropped, records which members may lack its key and need repair.
     mutating func trimProposals(of replica: borrowing ReplicaState, now: UInt64) {
         let (allMembers, maximumTail) = (replica.electorate.allNodes, replica.settings.maximumTail)
-        let recentSince: UInt64 = now - min(now, replica.settings.retransmit)
+        let recentSince: UInt64 = now - min(now, replica.settings.retransmitTimeout)
         // A transaction is reported to watchers once all its writes are chosen, so its first writes are retained until
         // then.
         let logPosition = changeLog?.nextSequence ?? .max
@@ -123,11 +124,13 @@ extension Leadership {
         for sequence in proposals.retained {
             guard round.membersWithBudget != 0, !isDrained else { break }
             let proposal = proposals[sequence]
-            guard proposal.transactionRole != .held else { continue }
+            guard proposal.transactionRole != .withheld else { continue }
             guard turn.now >= proposal.sentAt + replica.settings.resendTimeout(bytes: proposal.bytes) else { continue }
             var missing = round.membersWithBudget & ~proposal.acks
             for index in peers.indices
-            where peers[index].votes.isQueued(sequence, now: turn.now, timeout: replica.settings.retransmit) {
+            where peers[index].votes.isRequestQueued(
+                sequence, now: turn.now, timeout: replica.settings.retransmitTimeout)
+            {
                 missing &= ~Electorate.bit(at: index)
             }
             guard missing != 0 else { continue }
@@ -158,7 +161,7 @@ extension Leadership {
                 proposals.acknowledge(sequence, by: replica.electorate.allNodes)
             }
         }
-        round.end(&peers, now: turn.now, minimumInterval: replica.settings.retransmit)
+        round.end(&peers, now: turn.now, minimumInterval: replica.settings.retransmitTimeout)
     }
 
     /// Counts the votes for a key's newer proposal as votes for its older proposal.

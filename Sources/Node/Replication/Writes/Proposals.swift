@@ -15,7 +15,7 @@ struct Proposals: Sendable {
         /// The ID of the client's operation that waits for this proposal.
         var operation: UInt64?
         /// The counter's new value, if the operation is an increment.
-        let number: Int64?
+        let counterValue: Int64?
         /// The length of the record's value.
         let bytes: Int
         var transactionRole = TransactionRole.none
@@ -32,7 +32,7 @@ struct Proposals: Sendable {
     enum TransactionRole: Sendable {
         case none
         /// A transaction's write that has not been sent to the members, because the transaction is not chosen yet.
-        case held
+        case withheld
         /// A transaction's write that may be sent, because the transaction is chosen.
         case released
     }
@@ -78,7 +78,7 @@ struct Proposals: Sendable {
     /// The sequence number of each key's last retained proposal, excluding held writes. O(retained).
     var lastSequenceByKey: [Key: UInt64] {
         var last: [Key: UInt64] = [:]
-        for position in trimmedCount..<entries.count where entries[position].transactionRole != .held {
+        for position in trimmedCount..<entries.count where entries[position].transactionRole != .withheld {
             last[entries[position].key] = firstSequence + UInt64(position)
         }
         return last
@@ -194,12 +194,15 @@ struct Proposals: Sendable {
                 sequence > firstUnchosen || proposal.isChosen == (sequence < firstUnchosen),
                 else: "proposal \(firstUnchosen) is not the first unchosen proposal")
             check.require(
-                proposal.transactionRole != .held || proposal.acks == 0, else: "held write \(sequence) is acknowledged")
+                proposal.transactionRole != .withheld || proposal.acks == 0,
+                else: "held write \(sequence) is acknowledged")
             guard !proposal.isChosen else { continue }
             open += 1
             guard !proposal.key.isTransactionRecord else { continue }
             check.require(proposal.record?.version.sequence == sequence, else: "proposal \(sequence) lacks its record")
-            guard proposal.transactionRole != .held, let newest = newestInFlightByKey[proposal.key] else { continue }
+            guard proposal.transactionRole != .withheld, let newest = newestInFlightByKey[proposal.key] else {
+                continue
+            }
             check.require(sequence <= newest, else: "proposal \(sequence) is newer than its key's newest proposal")
             if sequence == newest { inFlight += 1 }
         }

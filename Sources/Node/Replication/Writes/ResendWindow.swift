@@ -31,10 +31,10 @@ struct ResendWindow: Hashable, Sendable {
 
         var hasRemaining: Bool { messages > 0 && bytes > 0 }
 
-        mutating func spend(_ count: Int) {
+        mutating func spend(_ byteCount: Int) {
             isUsed = true
             messages -= 1
-            bytes -= count
+            bytes -= byteCount
         }
     }
 

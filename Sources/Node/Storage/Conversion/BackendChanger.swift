@@ -81,7 +81,7 @@ package final class BackendChanger: Sendable {
         in directory: DataDirectory,
         settings: Settings
     ) {
-        backend = ChangingBackend(opened, changesType: target != nil, isIdle: settings.hasNoWriters) {
+        backend = ChangingBackend(opened, changesType: target != nil, hasNoWriters: settings.hasNoWriters) {
             directory.currentMarker.level
         }
         self.directory = directory
@@ -185,10 +185,10 @@ package final class BackendChanger: Sendable {
         let previous: any StorageBackend
         do throws(StorageError) {
             guard try beginCopy(to: target, space) else { return try finishWithoutSecondStore() }
-            previous = try completeCopy(to: target, space, percents: progressRange)
+            previous = try completeCopy(to: target, space, progressRange: progressRange)
         } catch {
-            let (copy, isNeeded) = try backend.dropCopy()
-            if isNeeded { try copy?.close() } else { try discard(copy) }
+            let (copy, mustKeepCopy) = try backend.dropCopy()
+            if mustKeepCopy { try copy?.close() } else { try discard(copy) }
             throw error
         }
         state.update { $0.current = target }
@@ -268,7 +268,8 @@ package final class BackendChanger: Sendable {
     }
 
     /// Fills and verifies the copy, and switches to it at the end of a flush. Returns the previous backend.
-    private func completeCopy(to target: BackendSpec, _ space: SpaceCheck, percents: Range<Int>) throws(StorageError)
+    private func completeCopy(to target: BackendSpec, _ space: SpaceCheck, progressRange: Range<Int>)
+        throws(StorageError)
         -> any StorageBackend
     {
         let totalRecordsToHandle = 2 * Double(max(1, try backend.statistics().keys))
@@ -280,7 +281,7 @@ package final class BackendChanger: Sendable {
             }
             let fractionDone = min(1, Double(handled) / totalRecordsToHandle)
             state.withState {
-                $0.change?.percent = percents.lowerBound + Int(fractionDone * Double(percents.count - 1))
+                $0.change?.percent = progressRange.lowerBound + Int(fractionDone * Double(progressRange.count - 1))
             }
             if stage == .copied {
                 try backend.reopenCopy { () throws(StorageError) in
@@ -304,7 +305,7 @@ package final class BackendChanger: Sendable {
             let size = try backend.withCopy { copy throws(StorageError) in try copy.target.statistics().bytesOnDisk }
             try space.requireFreeSpace(size - min(size, backend.statistics().bytesOnDisk))
         }
-        return try backend.switchToCopy(nodeNames: settings.metadataNames) { () throws(StorageError) in
+        return try backend.switchToCopy(nodeMetadataNames: settings.metadataNames) { () throws(StorageError) in
             try directory.switchLocation(toBackend: target.type)
         }
     }

@@ -46,14 +46,14 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     /// - Parameters:
     ///   - changesType: whether a backend of another type will take over. Until then, batches are reported as not
     ///     atomic, because a flush that was planned for this backend may reach the new backend.
-    ///   - isIdle: whether the caller guarantees that no flush is pending, and that none will begin before the change
-    ///     is complete.
+    ///   - hasNoWriters: whether the caller guarantees that no flush is pending, and that none will begin before the
+    ///     change is complete.
     ///   - level: returns the cluster version (`ClusterLevel`) whose formats the data directory permits.
-    init(_ backend: any StorageBackend, changesType: Bool, isIdle: Bool, level: @escaping @Sendable () -> Int) {
+    init(_ backend: any StorageBackend, changesType: Bool, hasNoWriters: Bool, level: @escaping @Sendable () -> Int) {
         var capabilities = backend.capabilities
         if changesType { capabilities.atomicBatches = false }
         activeBackend = Mutex(ActiveBackend(backend, capabilities: capabilities))
-        writeState = WriteState(isBetweenFlushes: isIdle)
+        writeState = WriteState(isBetweenFlushes: hasNoWriters)
         self.level = level
     }
 
@@ -63,12 +63,12 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         throws(StorageError)
         -> Value
     {
-        let served = activeBackend.locked { served in
-            served.readerCount.add(1, ordering: .relaxed)
-            return served
+        let active = activeBackend.locked { active in
+            active.readerCount.add(1, ordering: .relaxed)
+            return active
         }
-        defer { served.readerCount.subtract(1, ordering: .releasing) }
-        return try body(served.backend)
+        defer { active.readerCount.subtract(1, ordering: .releasing) }
+        return try body(active.backend)
     }
 
     /// Runs `body` exclusively, with callers served in order of arrival. With a mutex, the copy could starve the
@@ -206,17 +206,18 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
 
     /// Completes a verified copy and makes it the backend in use.
     /// - Parameters:
-    ///   - nodeNames: returns the names of the node's metadata entries in the given backend, so that they can be
-    ///     copied.
+    ///   - nodeMetadataNames: returns the names of the node's metadata entries in the given backend, so that they can
+    ///     be copied.
     ///   - commit: durably records the switch. If it throws `.poisoned`, the switch may have been recorded.
     /// - Returns: the previous backend, which is no longer in use; `nil` if the switch is not possible yet, for example
     ///   during a flush.
     func switchToCopy(
-        nodeNames: (any StorageBackend) throws(StorageError) -> [String], commit: () throws(StorageError) -> Void
+        nodeMetadataNames: (any StorageBackend) throws(StorageError) -> [String],
+        commit: () throws(StorageError) -> Void
     ) throws(StorageError) -> (any StorageBackend)? {
         let previous = try withCopy { copy throws(StorageError) -> ActiveBackend? in
             guard writeState.isBetweenFlushes else { return nil }
-            guard try copy.finish(nodeNames: nodeNames(current)) else { return nil }
+            guard try copy.finish(nodeMetadataNames: nodeMetadataNames(current)) else { return nil }
             do throws(StorageError) {
                 try commit()
             } catch {
@@ -225,9 +226,9 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
             }
             (writeState.copy, writeState.permittedClusterVersion) = (nil, 0)
             let next = ActiveBackend(copy.target, capabilities: copy.target.capabilities)
-            return activeBackend.locked { served in
-                defer { served = next }
-                return served
+            return activeBackend.locked { active in
+                defer { active = next }
+                return active
             }
         }
         guard let previous else { return nil }

@@ -63,7 +63,7 @@ struct ConversionCopy {
     }
 
     /// Copies the metadata of the node and of the storage layer. The checkpoint is written last.
-    mutating func copyMetadata(_ nodeNames: [String], checkpoint: StorageCheckpoint) throws(StorageError) {
+    mutating func copyMetadata(_ nodeMetadataNames: [String], checkpoint: StorageCheckpoint) throws(StorageError) {
         for partition in 0..<partitions {
             let scope = MetadataScope.partition(PartitionID(UInt16(partition)))
             writtenMetadata += try Self.stateAndRegister(of: PartitionID(UInt16(partition)), in: source)
@@ -71,7 +71,7 @@ struct ConversionCopy {
                 writtenMetadata.append(.metadata(scope, StorageCheckpoint.digestName, bytes))
             }
         }
-        for name in nodeNames + [StorageManifest.name] {
+        for name in nodeMetadataNames + [StorageManifest.name] {
             if let bytes = try source.metadata(.node, name) { writtenMetadata.append(.metadata(.node, name, bytes)) }
         }
         if !writtenMetadata.isEmpty { try target.apply(writtenMetadata) }

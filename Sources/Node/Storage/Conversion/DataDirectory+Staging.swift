@@ -47,7 +47,8 @@ extension DataDirectory {
     /// Returns the `backendPath` of a data directory that is not open and may not exist.
     package static func backendPath(of path: String) throws(StorageError) -> String {
         let (path, disk) = (canonicalPath(of: path), SystemDisk())
-        guard try storedBackendType(of: path, disk) != nil, try readMarker("\(path)/.kv/\(markerName)", disk).isStaged
+        guard try storedBackendType(of: path, disk) != nil,
+            try readMarker("\(path)/.kv/\(backendMarkerName)", disk).isStaged
         else {
             return path
         }

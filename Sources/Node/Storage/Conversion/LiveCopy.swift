@@ -156,21 +156,21 @@ final class LiveCopy {
 
     /// Compares a verified copy with the source's digests, and copies and verifies all metadata. Must be called between
     /// two flushes, when no value is half written.
-    /// - Parameter nodeNames: the names of the node's metadata entries, excluding the entries that the storage layer
-    ///   owns.
+    /// - Parameter nodeMetadataNames: the names of the node's metadata entries, excluding the entries that the storage
+    ///   layer owns.
     /// - Returns: `false` if the verification starts over, because the seed of the source's digests has changed since
     ///   the verification began. The node's first flush after a start can change that seed.
-    func finish(nodeNames: [String]) throws(StorageError) -> Bool {
+    func finish(nodeMetadataNames: [String]) throws(StorageError) -> Bool {
         guard try StorageRecovery.checkpoint(of: source)?.digestSeed == digests?.seed else {
             try beginVerification()
             return false
         }
         try digests?.requireMatch(withDigestsIn: source)
-        try copyMetadata(nodeNames: nodeNames)
+        try copyMetadata(nodeMetadataNames: nodeMetadataNames)
         return true
     }
 
-    private func copyMetadata(nodeNames: [String]) throws(StorageError) {
+    private func copyMetadata(nodeMetadataNames: [String]) throws(StorageError) {
         var batch: [StorageOperation] = []
         var bytes = 0
         for index in 0..<partitions {
@@ -185,7 +185,7 @@ final class LiveCopy {
             (batch, bytes) = ([], 0)
         }
         try writeAndVerifyMetadata(
-            batch + readSourceMetadata(.node, nodeNames + [StorageManifest.name, StorageCheckpoint.name]))
+            batch + readSourceMetadata(.node, nodeMetadataNames + [StorageManifest.name, StorageCheckpoint.name]))
     }
 
     private func readSourceMetadata(_ scope: MetadataScope, _ names: [String]) throws(StorageError)

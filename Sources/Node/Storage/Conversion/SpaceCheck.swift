@@ -22,7 +22,7 @@ struct SpaceCheck {
     init(directory: DataDirectory, reserveBytes: Int, isCompaction: Bool) throws(StorageError) {
         let volume = try directory.disk.space(in: directory.path).totalBytes
         self.directory = directory
-        self.reserveBytes = isCompaction ? 0 : Reserves.diskReserveBytes(configured: reserveBytes, volume: volume)
+        self.reserveBytes = isCompaction ? 0 : Reserves.diskReserveBytes(configured: reserveBytes, volumeBytes: volume)
     }
 
     /// Estimates the minimum size of a copy: the size of the keys and values, extrapolated from a sample, or the size

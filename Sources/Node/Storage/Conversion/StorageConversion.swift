@@ -78,22 +78,22 @@ public struct StorageConversion {
     /// Converts the data; see `StorageConversion`. Cost: every record is read twice and written once, in batches of up
     /// to 16 MiB.
     /// - Parameters:
-    ///   - nodeNames: returns the names of the node's metadata entries. The storage layer's own entries need not be
-    ///     listed.
+    ///   - nodeMetadataNames: returns the names of the node's metadata entries. The storage layer's own entries need
+    ///     not be listed.
     ///   - report: called periodically, on this thread.
     /// - Throws: `.inUse` while a node runs in either directory; `.foreign` if the new directory holds something else,
     ///   or either directory is partly moved aside; `.unsupported` if the new backend is not durable; `.damaged` if a
     ///   record fails verification (the cluster replaces it from other replicas: start the node and wait for a scrub),
     ///   or the data read back from the new directory differs; and the backends' errors.
     public func run(
-        nodeNames: (any StorageBackend) throws(StorageError) -> [String], report: @escaping (Progress) -> Void
+        nodeMetadataNames: (any StorageBackend) throws(StorageError) -> [String], report: @escaping (Progress) -> Void
     ) throws(StorageError) -> Summary {
         if try finishIfSourceIsConverted() { return Summary(records: 0, bytes: 0, wasResumed: true) }
         try source.flushJournalToBackend(partitions, disk)
         let directory = try DataDirectory(path: source.path, backendType: source.type, disk: disk, newIdentity: nil)
         defer { directory.release() }
         let old = try source.open(partitions)
-        let result = Result { () throws(StorageError) in try convert(old, directory, nodeNames, report) }
+        let result = Result { () throws(StorageError) in try convert(old, directory, nodeMetadataNames, report) }
         try old.close()
         let (summary, lock) = try result.get()
         defer { lock.release() }
@@ -106,7 +106,8 @@ public struct StorageConversion {
     /// directory before `switchToTarget` has marked it as a data directory.
     private func convert(
         _ old: any StorageBackend, _ directory: DataDirectory,
-        _ nodeNames: (any StorageBackend) throws(StorageError) -> [String], _ report: @escaping (Progress) -> Void
+        _ nodeMetadataNames: (any StorageBackend) throws(StorageError) -> [String],
+        _ report: @escaping (Progress) -> Void
     ) throws(StorageError) -> (Summary, any StorageLock) {
         guard let checkpoint = try StorageRecovery.checkpoint(of: old) else {
             throw StorageError(.foreign, "there is nothing to convert: no node has used this directory")
@@ -123,7 +124,7 @@ public struct StorageConversion {
                     from: old, to: new, partitions: partitions, digestSeed: checkpoint.digestSeed, limits: limits,
                     progressName: StorageConversion.progressMetadataName, report: report)
                 try copy.copyRecords()
-                try copy.copyMetadata(try nodeNames(old), checkpoint: checkpoint)
+                try copy.copyMetadata(try nodeMetadataNames(old), checkpoint: checkpoint)
                 try copy.verifyCopy()
                 return copy.summary
             }
@@ -196,7 +197,8 @@ public struct StorageConversion {
         guard let marker = try DataDirectory.conversionMarker(in: target.path, disk) else {
             throw alreadyConvertedError
         }
-        let identity = try DataDirectory.readMarker("\(source.path)/.kv/\(DataDirectory.markerName)", disk).identity
+        let identity = try DataDirectory.readMarker("\(source.path)/.kv/\(DataDirectory.backendMarkerName)", disk)
+            .identity
         let expectedMarker = ConversionMarker(
             identity: identity, journalPosition: marker.journalPosition, sourceType: source.type,
             targetType: target.type,
@@ -217,7 +219,7 @@ public struct StorageConversion {
     private func switchToTarget(_ identity: UInt64) throws(StorageError) {
         try DataDirectory.finishConversion(
             from: source.path, to: target.path, type: target.type, identity: identity,
-            level: DataDirectory.readMarker("\(source.path)/.kv/\(DataDirectory.markerName)", disk).level, disk)
+            level: DataDirectory.readMarker("\(source.path)/.kv/\(DataDirectory.backendMarkerName)", disk).level, disk)
     }
 }
 

@@ -38,7 +38,7 @@ extension DataDirectory {
     /// obstruct the conversion.
     static func rejectConverting(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         let kvFileNames = try disk.entryNames(in: "\(path)/.kv")
-        guard kvFileNames.contains(convertingFileName), !kvFileNames.contains(markerName) else { return }
+        guard kvFileNames.contains(convertingFileName), !kvFileNames.contains(backendMarkerName) else { return }
         throw StorageError(
             .foreign,
             """
@@ -76,7 +76,7 @@ extension DataDirectory {
                     path: path)
             }
             try createDirectoryDurably("\(kvDirectory)/journal", disk)
-            guard !kvFileNames.contains(markerName) else {
+            guard !kvFileNames.contains(backendMarkerName) else {
                 throw StorageError(
                     .foreign, "the target directory already contains a node's data; choose an empty directory",
                     path: path)
@@ -169,7 +169,7 @@ extension DataDirectory {
         } else {
             try disk.syncDirectory("\(source)/.kv")
         }
-        if try disk.entryNames(in: "\(target)/.kv").contains(markerName) {
+        if try disk.entryNames(in: "\(target)/.kv").contains(backendMarkerName) {
             try disk.syncDirectory("\(target)/.kv")
         } else {
             try write(DirectoryMarker(type: type, identity: identity, level: level), into: "\(target)/.kv", disk)

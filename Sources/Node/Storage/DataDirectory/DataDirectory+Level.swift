@@ -55,7 +55,7 @@ extension DataDirectory {
     /// version never decreases.
     /// - Throws: `.io` if there is no marker, `.damaged` or `.foreign` if the marker can't be parsed.
     package static func level(of path: String) throws(StorageError) -> Int {
-        try readMarker("\(canonicalPath(of: path))/.kv/\(markerName)", SystemDisk()).level
+        try readMarker("\(canonicalPath(of: path))/.kv/\(backendMarkerName)", SystemDisk()).level
     }
 }
 

@@ -29,7 +29,7 @@ extension DataDirectory {
     package static func requireNotNested(_ path: String) throws(StorageError) {
         var inner = canonicalPath(of: path)
         while case let outer = parentDirectory(of: inner), outer != inner {
-            guard !exists("\(outer)/.kv/\(markerName)") else {
+            guard !exists("\(outer)/.kv/\(backendMarkerName)") else {
                 throw StorageError(
                     .invalid, "the directory is inside the data directory \(outer); choose one outside it", path: path)
             }

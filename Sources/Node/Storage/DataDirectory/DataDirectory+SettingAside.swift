@@ -80,7 +80,7 @@ extension DataDirectory {
         let kvDirectory = "\(path)/.kv"
         do {
             guard try disk.entryNames(in: path).contains(".kv"),
-                try disk.entryNames(in: kvDirectory).contains(markerName)
+                try disk.entryNames(in: kvDirectory).contains(backendMarkerName)
             else {
                 return nil
             }
@@ -89,7 +89,7 @@ extension DataDirectory {
             // created, the later attempt to open it reports the reason.
             return nil
         }
-        return try readMarker("\(kvDirectory)/\(markerName)", disk).type
+        return try readMarker("\(kvDirectory)/\(backendMarkerName)", disk).type
     }
 
     /// Throws if the directory's data is partly moved aside. Callers that need to read the data must check this.
@@ -168,7 +168,7 @@ extension DataDirectory {
         }
         // Move the directory's marker file last, because it identifies the backend that the remaining entries belong
         // to.
-        let entries = ["journal", stagingName] + CorruptionMarker.fileNames + [markerName]
+        let entries = ["journal", stagingName] + CorruptionMarker.fileNames + [backendMarkerName]
         for entry in entries where try disk.entryNames(in: kvDirectory).contains(entry) {
             for directory in [destination, path] { try disk.syncDirectory(directory) }
             try disk.rename("\(kvDirectory)/\(entry)", to: "\(destination)/.kv/\(entry)")
@@ -180,7 +180,7 @@ extension DataDirectory {
 
     /// Returns the sorted paths of the subdirectories that hold data that was moved aside; empty if the disk cannot be
     /// read. If `known` is given, returns the paths in `known` that still exist, without listing the data directory.
-    public func setAsideDirectories(of known: [String]? = nil) -> [String] {
+    public func setAsideDirectories(among known: [String]? = nil) -> [String] {
         if let known { return known.filter(exists) }
         do throws(StorageError) {
             let names = try disk.entryNames(in: path).filter { $0.hasPrefix(Self.setAsidePrefix) }

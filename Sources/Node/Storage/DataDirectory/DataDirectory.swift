@@ -8,7 +8,7 @@ import Synchronization
 /// the process ID), `backend` (the marker), `journal` and `ballast` (space reserved for a full disk). Directories named
 /// `.kv-old-...` hold data that was moved aside.
 public final class DataDirectory: Sendable {
-    static let markerName = "backend"
+    static let backendMarkerName = "backend"
 
     /// The directory's path. It is absolute and has no symbolic links if it was opened by `init(path:backendType:)`.
     public let path: String
@@ -72,9 +72,9 @@ public final class DataDirectory: Sendable {
             try DataDirectory.createDirectoryDurably("\(kvDirectory)/journal", disk)
             // The marker is read only after taking the lock, because the previous holder of the lock may have written
             // it.
-            if try disk.entryNames(in: kvDirectory).contains(DataDirectory.markerName) {
+            if try disk.entryNames(in: kvDirectory).contains(DataDirectory.backendMarkerName) {
                 storedMarker = try DataDirectory.readMarker(
-                    "\(kvDirectory)/\(DataDirectory.markerName)", type: backendType, disk)
+                    "\(kvDirectory)/\(DataDirectory.backendMarkerName)", type: backendType, disk)
                 isNew = false
             } else {
                 try DataDirectory.requireNoJournal("\(kvDirectory)/journal", disk)
@@ -117,7 +117,7 @@ public final class DataDirectory: Sendable {
         try markerWriteLock.locked { _ throws(StorageError) in
             var changed = currentMarker
             change(&changed)
-            try write(Array(changed.text.utf8), "\(path)/.kv/\(DataDirectory.markerName)")
+            try write(Array(changed.text.utf8), "\(path)/.kv/\(DataDirectory.backendMarkerName)")
             cachedMarker.locked { [changed] in $0 = changed }
         }
     }
@@ -165,11 +165,13 @@ public final class DataDirectory: Sendable {
         var remedy = "choose an empty directory"
         if names.contains(".kv") {
             let kvFileNames = try disk.entryNames(in: "\(path)/.kv")
-            if [markerName, setAsideMarkerName, convertingFileName].contains(where: kvFileNames.contains) { return }
+            if [backendMarkerName, setAsideMarkerName, convertingFileName].contains(where: kvFileNames.contains) {
+                return
+            }
             names.removeAll(where: try keptEntries(in: path, disk).contains)
             if kvFileNames.contains("journal") {
                 remedy =
-                    "if it was one, its file .kv/\(markerName) is missing: restore it, or \(StorageError.rebuildAdvice)"
+                    "if it was one, its file .kv/\(backendMarkerName) is missing: restore it, or \(StorageError.rebuildAdvice)"
             }
         }
         guard let first = names.filter({ mayBelongToBackend($0) }).sorted().first else { return }
@@ -192,7 +194,7 @@ public final class DataDirectory: Sendable {
 
     static func write(_ marker: DirectoryMarker, into kvDirectory: String, _ disk: any StorageDisk) throws(StorageError)
     {
-        try writeText(marker.text, kvDirectory, markerName, disk)
+        try writeText(marker.text, kvDirectory, backendMarkerName, disk)
     }
 
     /// Writes a small file atomically: after a crash it exists completely or not at all. Durable on return.

@@ -21,7 +21,7 @@ package struct ForeignEntries {
             switch files {
             case .named(let backendNames): !backendNames.contains(name)
             case .everyFile: name.hasPrefix(".") || !Self.isFile(name, in: path)
-            case .unknown: Self.isForeignEntry(name, in: path)
+            case .unknown: Self.isCertainlyForeign(name, in: path)
             }
         }
     }
@@ -49,7 +49,7 @@ package struct ForeignEntries {
     }
 
     /// Whether the entry is a mount point, a data directory, or a directory that this user cannot write.
-    private static func isForeignEntry(_ name: String, in path: String) -> Bool {
+    private static func isCertainlyForeign(_ name: String, in path: String) -> Bool {
         var (parent, status) = (stat(), stat())
         let entry = "\(path)/\(name)"
         guard stat(path, &parent) == 0, lstat(entry, &status) == 0 else { return false }

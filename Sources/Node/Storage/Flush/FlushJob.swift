@@ -50,16 +50,16 @@ struct FlushJob: Sendable {
     /// - Parameters:
     ///   - freeBallast: called when the disk is full, with the error and whether the batch contains values. Returns
     ///     whether it has freed preallocated space (the ballast), in which case the batch is applied again.
-    ///   - pause: called between batches with the number of operations in the previous batch. Returns the limits of the
-    ///     next batch.
+    ///   - betweenBatches: called between batches with the number of operations in the previous batch. Returns the
+    ///     limits of the next batch.
     /// - Throws: the errors of the backend's `apply`.
     func run(
         _ backend: any StorageBackend, freeBallast: ((StorageError, Bool) -> Bool)? = nil,
-        pause: ((Int) -> Limits)? = nil
+        betweenBatches: ((Int) -> Limits)? = nil
     ) throws(StorageError) {
         var batch = Batch(
             backend: backend, limits: limits, largeMetadataBytes: largeMetadataBytes, freeBallast: freeBallast,
-            pause: pause)
+            betweenBatches: betweenBatches)
         if !hasAppliedDeletes { try addManifest(to: &batch, backend) }
         let partitions = generation.changedPartitions.sorted()
         for partition in partitions where generation.partitions[partition].isWiped && !hasAppliedDeletes {
@@ -89,7 +89,7 @@ struct FlushJob: Sendable {
         var batch = Batch(
             backend: backend, limits: FlushJob.deleteBatchLimits, largeMetadataBytes: largeMetadataBytes,
             freeBallast: freeBallast,
-            pause: nil)
+            betweenBatches: nil)
         batch.isDivisible = true
         try addManifest(to: &batch, backend)
         for partition in generation.changedPartitions.sorted() {
@@ -150,7 +150,7 @@ struct FlushJob: Sendable {
             batch.append(
                 .metadata(
                     .partition(id), StorageCheckpoint.digestName,
-                    DigestCodec.encode(digest, newest: highestVersions[partition])),
+                    DigestCodec.encode(digest, highestVersion: highestVersions[partition])),
                 bytes: 0)
         }
     }
@@ -166,7 +166,7 @@ private struct Batch {
     private var limits: FlushJob.Limits
     private let largeMetadataBytes: Int
     private let freeBallast: ((StorageError, Bool) -> Bool)?
-    private let pause: ((Int) -> FlushJob.Limits)?
+    private let betweenBatches: ((Int) -> FlushJob.Limits)?
     /// Whether the batch may be split anywhere, because it is safe for a crash to separate any two of its operations.
     var isDivisible = false
     private var operations: [StorageOperation] = []
@@ -175,13 +175,13 @@ private struct Batch {
     init(
         backend: any StorageBackend, limits: FlushJob.Limits, largeMetadataBytes: Int,
         freeBallast: ((StorageError, Bool) -> Bool)?,
-        pause: ((Int) -> FlushJob.Limits)?
+        betweenBatches: ((Int) -> FlushJob.Limits)?
     ) {
         self.backend = backend
         self.limits = limits
         self.largeMetadataBytes = largeMetadataBytes
         self.freeBallast = freeBallast
-        self.pause = pause
+        self.betweenBatches = betweenBatches
     }
 
     func isFull(forAdding length: Int) -> Bool {
@@ -193,7 +193,7 @@ private struct Batch {
         if isFull(forAdding: length) {
             let count = operations.count
             try apply()
-            if let pause { limits = pause(count) }
+            if let betweenBatches { limits = betweenBatches(count) }
         }
         append(operation, bytes: length)
     }

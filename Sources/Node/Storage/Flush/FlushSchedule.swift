@@ -60,7 +60,7 @@ struct FlushSchedule {
         }
     }
 
-    mutating func noteFirstChange(after position: UInt64) {
+    mutating func recordFirstChange(after position: UInt64) {
         (dirtySinceMilliseconds, dirtySincePosition) = (nowMilliseconds, position)
     }
 

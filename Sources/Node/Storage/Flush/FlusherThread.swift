@@ -215,12 +215,12 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
             if job.deletesFirst { try job.applyDeletes(backend, freeBallast: freeBallast) }
             var startedAt = clock.monotonicNanoseconds()
             try job.run(backend, freeBallast: freeBallast) { [self] operations in
-                let work = elapsed(since: startedAt)
+                let workDuration = elapsed(since: startedAt)
                 monitor.withState { $0.batchStartedAt = nil }
                 // Refresh the statistics between batches, because a flush may take seconds, during which the disk may
                 // fill up.
                 if monitor.withState({ $0.takeStatisticsRequest() }) { refreshStatisticsAndFillBallast() }
-                pause(after: work, operations: operations, outOf: job.generation.entryCount)
+                pause(after: workDuration, operations: operations, outOf: job.generation.entryCount)
                 startedAt = clock.monotonicNanoseconds()
                 monitor.withState { $0.batchStartedAt = clock.monotonicNanoseconds() }
                 return monitor.withState { $0.urgency } == .highest
@@ -280,9 +280,9 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
 
     /// Sleeps between two batches, so that the disk is free for the journal. Sleeps only on the dedicated thread,
     /// because an owner that calls `step` itself cannot wait.
-    private func pause(after work: Duration, operations: Int, outOf totalOperations: Int) {
+    private func pause(after workDuration: Duration, operations: Int, outOf totalOperations: Int) {
         guard thread != nil, monitor.withState({ $0.urgency == .none && !$0.isStopping }) else { return }
-        let workMilliseconds = UInt64(max(0, work / .milliseconds(1)))
+        let workMilliseconds = UInt64(max(0, workDuration / .milliseconds(1)))
         let milliseconds = FlushPacing.pause(
             afterBatchOf: workMilliseconds, operations: operations, outOf: totalOperations)
         let startedAt = clock.monotonicNanoseconds()

@@ -58,16 +58,17 @@ struct StorageCheckpoint: Hashable, Sendable {
 enum DigestCodec {
     private static let format: UInt8 = 1
 
-    static func encode(_ digest: PartitionDigest?, newest: Version? = nil) -> [UInt8] {
+    /// Encodes a digest. `nil` encodes the mark that the digest does not match the stored records.
+    static func encode(_ digest: PartitionDigest?, highestVersion: Version? = nil) -> [UInt8] {
         let sums: [UInt64] = (digest ?? PartitionDigest()).buckets
-        return FixedWriter.makeBytes(2 + 8 * sums.count + (newest == nil ? 0 : 20)) { writer in
+        return FixedWriter.makeBytes(2 + 8 * sums.count + (highestVersion == nil ? 0 : 20)) { writer in
             writer.writeInteger(format)
             writer.writeInteger(UInt8(digest == nil ? 0 : 1))
             for sum in sums { writer.writeInteger(sum) }
-            if let newest {
-                writer.writeInteger(newest.ballot.counter)
-                writer.writeInteger(newest.ballot.node.rawValue)
-                writer.writeInteger(newest.sequence)
+            if let highestVersion {
+                writer.writeInteger(highestVersion.ballot.counter)
+                writer.writeInteger(highestVersion.ballot.node.rawValue)
+                writer.writeInteger(highestVersion.sequence)
             }
         }
     }

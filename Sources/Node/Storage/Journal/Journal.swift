@@ -54,21 +54,22 @@ final class Journal {
     /// Takes the result of `JournalRecovery` and starts a new segment after the recovered ones, so that the remains of
     /// a torn write can never be mistaken for a frame.
     /// - Parameters:
-    ///   - unit: the size in bytes from which `smallSegmentBytes` is derived; see `Reserves.defaultUnitBytes`.
+    ///   - reserveUnitBytes: the size in bytes from which `smallSegmentBytes` is derived; see
+    ///     `Reserves.defaultUnitBytes`.
     ///   - freeBallast: frees the ballast, which is a file that sets aside space for when the disk is full. Returns
     ///     whether it freed any space.
     /// - Throws: `.full`, or any other error that prevents a new segment.
     init(
         _ recovered: JournalRecovery, segmentBytes: Int,
-        reserveLengths: ClosedRange<Int> = Reserves.maximum.journalLengths(volume: 0),
-        unit: Int = Reserves.defaultUnitBytes,
+        reserveLengths: ClosedRange<Int> = Reserves.maximum.journalLengths(volumeBytes: 0),
+        reserveUnitBytes: Int = Reserves.defaultUnitBytes,
         clock: NodeClock = .system, freeBallast: () -> Bool = { false }
     ) throws(StorageError) {
         files = recovered.files
         directoryID = recovered.directoryID
         self.clock = clock
         self.segmentBytes = max(segmentBytes, SegmentHeader.length * 2)
-        smallSegmentBytes = max(unit / 2, SegmentHeader.length + unit / 4)
+        smallSegmentBytes = max(reserveUnitBytes / 2, SegmentHeader.length + reserveUnitBytes / 4)
         segments = recovered.segments
         spares = recovered.spares
         reserve = try JournalReserve(files, lengths: reserveLengths)
@@ -135,7 +136,7 @@ final class Journal {
     func write(
         _ frames: inout ArraySlice<JournalFrame>, done: (ArraySlice<JournalFrame>) -> Void
     ) throws(StorageError) {
-        for frame in frames { reserve.growIfNeeded(forFrameLength: frame.byteCount) }
+        for frame in frames { reserve.raiseTargetLength(forFrameLength: frame.byteCount) }
         while let first = frames.first {
             if remainingSegmentBytes < first.paddedLength {
                 try startSegment(number: nextNumber, capacity: first.paddedLength, mayUseReserve: true)
@@ -153,7 +154,7 @@ final class Journal {
             let group = frames.prefix(parts.count)
             hasUnfinishedWrite = true
             try segments[active].file.write(parts, at: segments[active].endOffset)
-            try Journal.fillAheadWithZeros(of: length, in: &segments[active])
+            try Journal.fillAheadWithZeros(afterWriteOf: length, in: &segments[active])
             let syncStartedAt = clock.monotonicNanoseconds()
             try Journal.sync(segments[active].file)
             syncCount += 1
@@ -171,7 +172,9 @@ final class Journal {
     /// Makes later syncs cheap by filling the space ahead with zeros, after a write of `length` bytes at the segment's
     /// end. The first write into preallocated space changes the file system's metadata, and a sync that includes such a
     /// change takes twice as long. Zeros are never a valid frame, whichever part of them survives a crash.
-    private static func fillAheadWithZeros(of length: Int, in segment: inout JournalSegment) throws(StorageError) {
+    private static func fillAheadWithZeros(afterWriteOf length: Int, in segment: inout JournalSegment)
+        throws(StorageError)
+    {
         let end = segment.endOffset + length
         guard end > segment.writtenLength else { return }
         segment.writtenLength = end
@@ -280,7 +283,7 @@ final class Journal {
     /// - Parameter applied: the position up to which the backend has every entry.
     func truncateForCleanStop(applied: UInt64) throws(StorageError) {
         guard applied == durablePosition, let active = segments.last else { return }
-        try startSegment(number: active.header.number + 1, capacity: 0, isEmpty: true)
+        try startSegment(number: active.header.number + 1, capacity: 0, isCleanStop: true)
         try release(upTo: applied)
     }
 
@@ -368,7 +371,7 @@ final class Journal {
     }
 
     /// Creates the next segment, with space for at least one frame of `capacity` bytes.
-    private func startSegment(number: UInt64, capacity: Int, isEmpty: Bool = false, mayUseReserve: Bool = false)
+    private func startSegment(number: UInt64, capacity: Int, isCleanStop: Bool = false, mayUseReserve: Bool = false)
         throws(StorageError)
     {
         let (hadReserve, hadUnusedTail) = (reserve.exists, hasUnusedTail)
@@ -376,7 +379,7 @@ final class Journal {
         let isReserve: Bool = hadReserve && !reserve.exists
         let header = SegmentHeader(
             directoryID: directoryID, number: number, firstPosition: durablePosition + 1, fileLength: file.length,
-            isEmpty: isEmpty)
+            isEmpty: isCleanStop)
         do {
             try file.write(header.bytes, at: 0)
             try Journal.sync(file)

@@ -15,7 +15,7 @@ struct JournalReserve {
     /// The length of the reserve file. If the file does not exist, the length of the next one to be created.
     private(set) var length: Int
     /// The length that the file should have. It exceeds `length` once the journal has written a frame that is too large
-    /// for the current reserve; see `growIfNeeded`.
+    /// for the current reserve; see `raiseTargetLength`.
     private(set) var targetLength: Int
     private let maximumLength: Int
     private let files: JournalDirectory
@@ -47,7 +47,7 @@ struct JournalReserve {
 
     /// Raises `targetLength` if a frame would take more than half of the reserve. A restore from a snapshot, or a peer
     /// with a different configuration file, can send larger writes than this node expects.
-    mutating func growIfNeeded(forFrameLength frameLength: Int) {
+    mutating func raiseTargetLength(forFrameLength frameLength: Int) {
         if frameLength > length / 2 { targetLength = maximumLength }
     }
 

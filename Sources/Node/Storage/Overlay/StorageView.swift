@@ -119,7 +119,7 @@ final class StorageView {
     /// `NodeStorage.prefetch`.
     func prefetch(_ partition: PartitionID, _ key: Key, value: Bool, lane: ReadLane) -> Bool {
         let index = Int(partition.rawValue)
-        guard prefetcher.isSlow || lane == .large, value || cachedVersions.version(index, key) == nil else {
+        guard prefetcher.isSlow || lane == .largeTransaction, value || cachedVersions.version(index, key) == nil else {
             return true
         }
         guard case .none = overlayLookup(index, key) else { return true }

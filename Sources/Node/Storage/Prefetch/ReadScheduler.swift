@@ -5,7 +5,7 @@ package enum ReadLane: Int, CaseIterable, Sendable {
     /// Lookups for repairs and listings.
     case bulk
     /// Lookups for an operation with so many keys that even a fast backend would block the event loop.
-    case large
+    case largeTransaction
     case scan
     /// Lookups for a client's request with many keys, which would otherwise delay all small requests.
     case manyKeys
@@ -20,7 +20,7 @@ package enum ReadLane: Int, CaseIterable, Sendable {
         case .client, .manyKeys: 24
         case .replication: 96
         case .bulk: 16
-        case .large: 32
+        case .largeTransaction: 32
         case .scan: 6
         }
     }

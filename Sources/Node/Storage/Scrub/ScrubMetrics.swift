@@ -14,6 +14,7 @@ public struct ScrubMetrics: Hashable, Sendable {
     public var passes: UInt64 = 0
     /// The number of partitions that the current pass has completed.
     public var partitionsDone = 0
+    /// The total number of partitions in a pass.
     public var partitions = 0
 
     public init() {}

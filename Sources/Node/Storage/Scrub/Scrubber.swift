@@ -53,21 +53,21 @@ struct Scrubber {
     private(set) var metrics = ScrubMetrics()
 
     /// - Parameters:
-    ///   - first: the partition at which the first pass begins. A node picks it at random, so that frequent restarts do
-    ///     not always leave out the same partition.
+    ///   - firstPartition: the partition at which the first pass begins. A node picks it at random, so that frequent
+    ///     restarts do not always leave out the same partition.
     ///   - seed: the seed of the hash function that the digests use.
     ///   - isFlushing: whether the backend may have new records without their updated digest, or vice versa.
     init(
-        _ backend: any StorageBackend, partitions: Int, first: Int, seed: UInt64, limits: Limits,
+        _ backend: any StorageBackend, partitions: Int, firstPartition: Int, seed: UInt64, limits: Limits,
         isFlushing: @escaping @Sendable () -> Bool, report: @escaping @Sendable (StorageEvent) -> Void
     ) {
-        precondition(limits.bytesPerSecond > 0 && 0..<partitions ~= first)
+        precondition(limits.bytesPerSecond > 0 && 0..<partitions ~= firstPartition)
         self.backend = backend
         self.limits = limits
         self.seed = seed
         self.isFlushing = isFlushing
         self.report = report
-        partition = first
+        partition = firstPartition
         metrics.partitions = partitions
         metricsAtPassStart = metrics
     }
@@ -148,7 +148,7 @@ struct Scrubber {
                 let request = ScanRequest(
                     partition: partitionID, after: lastScannedKey, limit: 2 * Scrubber.maximumPageRecords, values: false
                 )
-                report(.unreachable(entry.key, request))
+                report(.lookupFailed(entry.key, request))
                 return
             } catch {
                 try throwIfUnavailable(error)

@@ -179,7 +179,7 @@ public final class Ballast: Sendable {
     private var directory: String { String(path.dropLast("/ballast".count)) }
 
     private func targetFileCount(for diskSpace: DiskSpace) -> Int {
-        Reserves.ballastFileCount(volume: diskSpace.totalBytes, unit: fileBytes)
+        Reserves.ballastFileCount(volumeBytes: diskSpace.totalBytes, unitBytes: fileBytes)
     }
 
     /// Creates the missing files if there is enough space. Returns whether all files exist.

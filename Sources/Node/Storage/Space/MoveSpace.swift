@@ -8,7 +8,7 @@ struct MoveSpace {
     /// The space needed by the largest message that did not fit.
     private var rejectedBytes: Int = 0
 
-    mutating func noteStatisticsRequest(staged: Int) {
+    mutating func recordStatisticsRequest(staged: Int) {
         stagedAtPreviousRequest = stagedAtLastRequest
         stagedAtLastRequest = staged
     }

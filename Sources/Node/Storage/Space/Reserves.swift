@@ -18,11 +18,11 @@ package struct Reserves: Hashable, Sendable {
     ///   - valueBytes: the maximum size of a value.
     ///   - transactionBytes: the maximum size of the writes that one transaction record lists.
     package init(valueBytes: Int, transactionBytes: Int) {
-        let share = Self.valuesPerReserve
-        let needed = max(share * valueBytes, 2 * transactionBytes * share / (share - 1))
+        let valueCount = Self.valuesPerReserve
+        let needed = max(valueCount * valueBytes, 2 * transactionBytes * valueCount / (valueCount - 1))
         // Round up to whole mebibytes.
         journalBytes = (needed + 0xF_FFFF) & ~0xF_FFFF
-        maximumJournalBytes = max(journalBytes, share * ValueLimits.defaults.redis)
+        maximumJournalBytes = max(journalBytes, valueCount * ValueLimits.defaults.redis)
     }
 
     /// The reserves that are large enough for any Redis command.
@@ -30,22 +30,22 @@ package struct Reserves: Hashable, Sendable {
 
     /// The range of sizes that the journal's reserve can have on a volume. The reserve takes at most a quarter of the
     /// volume.
-    /// - Parameter volume: the size of the volume; 0 if unknown.
-    func journalLengths(volume: UInt64) -> ClosedRange<Int> {
-        let limit = volume > 0 ? Int(clamping: volume / 4) : .max
+    /// - Parameter volumeBytes: the size of the volume; 0 if unknown.
+    func journalLengths(volumeBytes: UInt64) -> ClosedRange<Int> {
+        let limit = volumeBytes > 0 ? Int(clamping: volumeBytes / 4) : .max
         return min(journalBytes, limit)...min(maximumJournalBytes, limit)
     }
 
     /// The disk reserve: the free space below which a node rejects writes other than deletes. The default reserve takes
     /// at most an eighth of the volume.
-    /// - Parameter volume: the size of the volume; 0 if unknown.
-    static func diskReserveBytes(configured: Int, volume: UInt64) -> UInt64 {
+    /// - Parameter volumeBytes: the size of the volume; 0 if unknown.
+    static func diskReserveBytes(configured: Int, volumeBytes: UInt64) -> UInt64 {
         let bytes = UInt64(max(0, configured))
-        return configured == DiskReserve.defaultBytes && volume > 0 ? min(bytes, volume / 8) : bytes
+        return configured == DiskReserve.defaultBytes && volumeBytes > 0 ? min(bytes, volumeBytes / 8) : bytes
     }
 
     /// The number of ballast files: as many as fill a sixteenth of the volume, but at least 4 and at most 32.
-    static func ballastFileCount(volume: UInt64, unit: Int) -> Int {
-        min(max(Int(clamping: volume / 16) / unit, 4), 32)
+    static func ballastFileCount(volumeBytes: UInt64, unitBytes: Int) -> Int {
+        min(max(Int(clamping: volumeBytes / 16) / unitBytes, 4), 32)
     }
 }

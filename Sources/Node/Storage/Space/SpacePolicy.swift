@@ -26,6 +26,7 @@ package struct SpacePolicy: Hashable, Sendable {
             case reclaimNotes
             /// An application's pops, trims and acknowledgements, which rewrite the remainder of their records.
             case removals
+            /// Any other write, such as an ordinary put.
             case values
         }
 

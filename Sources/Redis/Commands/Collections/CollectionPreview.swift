@@ -60,7 +60,7 @@ package struct CollectionPreview {
     /// Returns the elements, or the key of the next record to fetch.
     /// - Throws: `CommandError` if the head is a string or a record is invalid. A collection that changed after its
     ///   head was read looks corrupt too, so read the head again before reporting corruption. `CommandAbort` if the
-    ///   elements exceed `CommandLimits.readBytes`.
+    ///   elements exceed `CommandLimits.maximumReadBytes`.
     package func next() throws -> Step {
         guard head.type != .string else { throw CommandError.wrongType }
         let recordSet = RecordSet(source: FetchedRecords(records), now: 0, limits: CommandLimits())
@@ -85,7 +85,7 @@ package struct CollectionPreview {
             return [Array(item.key.dropFirst(ScoreCoding.length)), Bytes(double: score)]
         case .stream:
             var fields = ByteReader(item.value)
-            return try [StreamID(stored: item.key).text] + fields.list { try $0.sized() }
+            return try [StreamID(stored: item.key).text] + fields.list { try $0.lengthPrefixed() }
         }
     }
 }

@@ -64,11 +64,11 @@ enum SetCommands {
     }
 
     private static func scan(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        let cursor = try ScanOptions(arguments[2...2], key: arguments[1], context)
+        let cursorOnlyOptions = try ScanOptions(arguments[2...2], key: arguments[1], context)
         let set = try MemberSet(arguments[1], context)
         // Redis ignores the options if the key is missing.
-        guard set.count > 0 else { return cursor.reply([], next: nil, context) }
+        guard set.count > 0 else { return cursorOnlyOptions.reply([], next: nil, context) }
         let (members, next) = try set.scan(ScanOptions(arguments[2...], key: arguments[1], context))
-        return cursor.reply(members.map(Reply.bulk), next: next, context)
+        return cursorOnlyOptions.reply(members.map(Reply.bulk), next: next, context)
     }
 }

@@ -43,7 +43,7 @@ enum SortCommands {
             let selected = shouldSort ? try sorted(context) : try unsorted(context)
             var (budget, lookup) = (ReplyBudget(), SortLookup(context))
             try budget.addElements(selected.count * getPatterns.count)
-            try context.budget.holdForCommand(selected.count * (getPatterns.count - 1) * Footprint.slots)
+            try context.budget.holdForCommand(selected.count * (getPatterns.count - 1) * Footprint.elementReferences)
             var values: [Bytes?] = []
             for element in selected {
                 for pattern in getPatterns {
@@ -81,7 +81,7 @@ enum SortCommands {
 
         private func sorted(_ context: CommandContext) throws -> [Bytes] {
             let elements = try elements(context) { 0..<$0 }
-            try context.budget.holdForCommand(elements.count * Footprint.slots / 2)
+            try context.budget.holdForCommand(elements.count * Footprint.elementReferences / 2)
             var lookup = SortLookup(context)
             let weights = try elements.map { try lookup.value(of: self.byPattern, for: $0) }
             let precedes: (Int, Int) -> Bool

@@ -107,15 +107,15 @@ enum SortedSetCommands {
     }
 
     private static func scan(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        let cursor = try ScanOptions(arguments[2...2], key: arguments[1], context)
+        let cursorOnlyOptions = try ScanOptions(arguments[2...2], key: arguments[1], context)
         let set = try SortedSet(arguments[1], context)
         // Redis ignores the options if the key is missing.
-        guard set.count > 0 else { return cursor.reply([], next: nil, context) }
+        guard set.count > 0 else { return cursorOnlyOptions.reply([], next: nil, context) }
         let (elements, next) = try set.scan(ScanOptions(arguments[2...], key: arguments[1], context))
         // Redis returns a small sorted set in order, and its scores as strings even in RESP3.
         let items = try elements.sorted(within: context.budget).flatMap {
             [Reply.bulk($0.member), .bulk(Bytes(double: $0.score))]
         }
-        return cursor.reply(items, next: next, context)
+        return cursorOnlyOptions.reply(items, next: next, context)
     }
 }

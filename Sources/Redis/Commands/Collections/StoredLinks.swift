@@ -34,7 +34,7 @@ package enum StoredLinks {
         }
         guard let head = try? Entry(stored: RecordSet.Value(value)) else { return false }
         var reader: ByteReader = ByteReader(head.payload)
-        guard (try? reader.count()) != nil, let metadata = try? reader.sized() else { return false }
+        guard (try? reader.count()) != nil, let metadata = try? reader.lengthPrefixed() else { return false }
         // Before level 9, a stream's metadata is only the ID of its last entry, which has 16 bytes.
         return metadata.count > 16
     }
@@ -45,8 +45,8 @@ package enum StoredLinks {
     package static func linkChecksum(ofHead value: Bytes) -> UInt64? {
         guard let head = try? Entry(stored: RecordSet.Value(value)) else { return nil }
         var reader: ByteReader = ByteReader(head.payload)
-        guard (try? reader.count()) != nil, (try? reader.sized()) != nil,
-            let roots = try? reader.list({ try TreeNode(decoding: try $0.sized(), from: 0) })
+        guard (try? reader.count()) != nil, (try? reader.lengthPrefixed()) != nil,
+            let roots = try? reader.list({ try TreeNode(decoding: try $0.lengthPrefixed(), from: 0) })
         else { return nil }
         return roots.reduce(0) { $0 &+ sumOfLinkHashes(of: $1) }
     }

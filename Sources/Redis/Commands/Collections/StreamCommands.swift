@@ -1,6 +1,6 @@
 /// Commands on the entries of streams.
 enum StreamCommands {
-    static let all = [
+    static let entryCommands = [
         Command("xadd", -5, .write, keys: .one, add),
         Command("xdel", -3, .removal, keys: .one, delete),
         Command("xlen", 2, keys: .one) { arguments, context in .count(try EntryStream(arguments[1], context).count) },
@@ -104,7 +104,7 @@ enum StreamCommands {
             default: throw CommandError.syntax
             }
         }
-        let stream: EntryStream = try EntryStream(withGroups: arguments[1], context)
+        let stream: EntryStream = try EntryStream(requiringGroupSupport: arguments[1], context)
         guard stream.exists else { throw CommandError.noSuchKey }
         guard id >= stream.metadata.maxDeletedID else { throw tooSmall("current max_deleted_entry_id") }
         guard try stream.count == 0 || id >= stream.id(at: stream.count - 1) else {

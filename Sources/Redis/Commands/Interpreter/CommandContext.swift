@@ -1,13 +1,13 @@
 /// The state that commands share across group commits. The executor, which runs the commands, provides it.
 package protocol CommandEnvironment: AnyObject {
     var cursors: CursorTable { get }
-    var scripts: (any ScriptEngine)? { get }
+    var scriptEngine: (any ScriptEngine)? { get }
     /// Returns the number of blocked clients that wait for the key and arrived before `ticket`.
     /// - Parameter group: if set, only the readers of this consumer group are counted.
     func waiterCount(for key: Bytes, in database: Int, type: ValueType, group: Bytes?, before ticket: UInt64?) -> Int
     var subscriberCountsByPattern: [Bytes: Int] { get }
     /// For each listener, the number of its clients that subscribe to each topic.
-    var subscriptions: [[Topic: Int]] { get }
+    var subscriberCountsByListener: [[Topic: Int]] { get }
 }
 
 /// The state in which one command, transaction or script runs.
@@ -73,7 +73,7 @@ package final class CommandContext {
     /// Whether PUBLISH has run.
     package var hasPublished: Bool { publishedBytes > 0 }
     /// Whether every record that the request has stored so far came from a command with the flag `removal`.
-    package var hasStoredOnlyForRemovals: Bool { removalStoreCount == keyspace.records.requestStoreCount }
+    package var hasStoredOnlyForRemovals: Bool { removalStoreCount == keyspace.records.requestStoredValueCount }
 
     /// Runs a resolved command. A `CommandError` becomes the reply, and all other errors are thrown.
     package func call(_ command: Command, _ arguments: [Bytes]) throws -> Reply {
@@ -85,19 +85,19 @@ package final class CommandContext {
         }
         keyspace.records.beginCommand()
         outboxSavepoint = keyspace.outbox.count
-        let earlierStores = keyspace.records.requestStoreCount
+        let storeCountBefore = keyspace.records.requestStoredValueCount
         defer {
             if command.flags.contains(.removal) {
-                removalStoreCount += keyspace.records.requestStoreCount - earlierStores
+                removalStoreCount += keyspace.records.requestStoredValueCount - storeCountBefore
             }
         }
-        try budget.spend(arguments.reduce(Work.edit) { $0 + Work.value + $1.count / 2 })
+        try budget.spend(arguments.reduce(Work.edit) { $0 + Work.perValue + $1.count / 2 })
         do {
             if arguments.count > Self.prefetchThreshold { try prefetchKeys(of: command, arguments) }
             let reply = try handler(arguments, self)
             // Charge for encoding the reply, or for passing it to a script.
             let size = reply.size
-            try budget.spend(size.values * Work.value + Work.copying(size.bytes))
+            try budget.spend(size.values * Work.perValue + Work.copying(size.bytes))
             return reply
         } catch let error as CommandError {
             keyspace.records.rollBackCommand()
@@ -112,7 +112,8 @@ package final class CommandContext {
     private func prefetchKeys(of command: Command, _ arguments: [Bytes]) throws {
         // Skip long keys. Their stored form contains a hash, which is too expensive to compute twice.
         let keys = command.keys(in: arguments).prefix(limits.maximumReadKeys).filter { $0.count <= 256 }
-        try keyspace.records.prefetch(keys.map { try keyspace.storedKey($0, in: database) }, upTo: limits.readBytes / 8)
+        try keyspace.records.prefetch(
+            keys.map { try keyspace.storedKey($0, in: database) }, upTo: limits.maximumReadBytes / 8)
     }
 
     /// Encodes the last command's reply as RESP, and charges the budget for it.
@@ -158,7 +159,7 @@ package final class CommandContext {
 
     func publish(_ message: Bytes, to channel: Bytes) throws {
         publishedBytes += channel.count + message.count + 64
-        let limit: Int = min(limits.writtenBytes, CommandLimits.transactionBytes)
+        let limit: Int = min(limits.maximumWrittenBytes, CommandLimits.transactionBytes)
         guard publishedBytes <= limit else { throw CommandAbort.overLimit("publishes more than \(limit) bytes") }
         keyspace.outbox.add(.message(channel: channel, message))
     }

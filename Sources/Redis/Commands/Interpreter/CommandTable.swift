@@ -10,7 +10,7 @@ package enum CommandTable {
         ("list", ListCommands.all),
         ("set", SetCommands.all),
         ("sorted-set", SortedSetCommands.all),
-        ("stream", StreamCommands.all + StreamCommands.groupCommands),
+        ("stream", StreamCommands.entryCommands + StreamCommands.groupCommands),
         ("scripting", ScriptCommands.all),
         ("transactions", SessionCommands.transactions),
         ("pubsub", SessionCommands.pubsub),

@@ -21,7 +21,7 @@ struct ScanOptions {
         // Tag each position with its database and key, so that a cursor of another iteration cannot make this iteration
         // skip elements.
         var positionPrefix: Bytes = [UInt8(context.database), key == nil ? 0 : 1]
-        positionPrefix.appendSized(key ?? [])
+        positionPrefix.appendLengthPrefixed(key ?? [])
         let stored = context.environment.cursors.position(of: cursor)
         position = stored.flatMap { $0.starts(with: positionPrefix) ? Array($0.dropFirst(positionPrefix.count)) : nil }
         self.positionPrefix = positionPrefix

@@ -70,7 +70,7 @@ enum SessionCommands {
     }
 
     private static func subscriberCount(of channel: Bytes, _ context: CommandContext) throws -> Int {
-        let (listeners, topic) = (context.environment.subscriptions, Topic(channel, isPattern: false))
+        let (listeners, topic) = (context.environment.subscriberCountsByListener, Topic(channel, isPattern: false))
         try context.budget.spend(listeners.count * (Work.lookup + channel.count))
         return listeners.reduce(0) { $0 + ($1[topic] ?? 0) }
     }
@@ -80,7 +80,7 @@ enum SessionCommands {
         case ("channels", 2...3):
             let pattern = Glob(arguments.count == 3 ? arguments[2] : Array("*".utf8))
             var found: Set<Topic> = []
-            for topic in context.environment.subscriptions.lazy.flatMap(\.keys) where !topic.isPattern {
+            for topic in context.environment.subscriberCountsByListener.lazy.flatMap(\.keys) where !topic.isPattern {
                 try context.budget.spend(Work.lookup + topic.name.count)
                 if try pattern.matches(topic.name, within: context.budget) { found.insert(topic) }
             }

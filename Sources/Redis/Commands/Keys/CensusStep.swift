@@ -92,7 +92,7 @@ package struct CensusStep {
     var encoded: Bytes {
         var bytes: Bytes = [0]
         bytes.appendCount(cost)
-        bytes.appendSized(nextPosition ?? [])
+        bytes.appendLengthPrefixed(nextPosition ?? [])
         for count in counts {
             for number in [count.keys, count.expiringKeys, count.averageTTL] { bytes.appendVarint(UInt64(number)) }
         }
@@ -103,7 +103,7 @@ package struct CensusStep {
         var reader: ByteReader = ByteReader(bytes)
         guard try reader.byte() == 0 else { throw MalformedBytes() }
         cost = Int(min(try reader.varint(), 1 << 20))
-        let position: Bytes = try reader.sized()
+        let position: Bytes = try reader.lengthPrefixed()
         nextPosition = position.isEmpty ? nil : position
         for index in counts.indices {
             counts[index].keys = Int(min(try reader.varint(), 1 << 20))

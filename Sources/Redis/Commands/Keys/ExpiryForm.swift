@@ -31,7 +31,7 @@ enum ExpiryForm {
 
     /// Parses and converts the expiry argument of SET, SETEX or GETEX. These commands reject a time that is not
     /// positive.
-    func deadline(positive argument: Bytes, of arguments: [Bytes], now: UInt64) throws -> UInt64 {
+    func deadline(parsingPositive argument: Bytes, of arguments: [Bytes], now: UInt64) throws -> UInt64 {
         let time = try argument.integer()
         guard time > 0 else { throw Self.invalidTime(in: arguments) }
         return try deadline(time, of: arguments, now: now)

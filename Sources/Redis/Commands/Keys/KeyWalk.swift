@@ -38,7 +38,7 @@ enum KeyWalk {
 
         init(_ context: CommandContext) {
             records = context.keyspace.records
-            readBytesLimit = records.readBytes + records.limits.readBytes / 4
+            readBytesLimit = records.readBytes + records.limits.maximumReadBytes / 4
         }
 
         var isSpent: Bool { records.readBytes > readBytesLimit }

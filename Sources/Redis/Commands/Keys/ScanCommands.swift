@@ -29,7 +29,7 @@ enum ScanCommands {
         keys = try keys.filter(options.matches)
         guard let type = options.type else { return options.reply(keys.map(Reply.bulk), next: next, context) }
         // Filtering by type reads each value, so stop early if the values are large.
-        let batchSize = max(context.limits.readBytes / 4 / max(context.limits.valueBytes, 1), 1)
+        let batchSize = max(context.limits.maximumReadBytes / 4 / max(context.limits.valueBytes, 1), 1)
         var (found, remaining) = ([Reply](), keys[...])
         while case let batch = remaining.prefix(batchSize), let last = batch.last {
             try context.keyspace.prefetch(batch, in: context.database)

@@ -27,7 +27,7 @@ struct AggregateReply {
         version = context.version
         encodesValues = context.encodesReplies
         try CommandAbort.checkReply(size: count * Self.minimumValueBytes)
-        try budget.spend(count * Work.value)
+        try budget.spend(count * Work.perValue)
         guard encodesValues else { return }
         switch (kind, version) {
         case (.array, _), (_, .resp2): output.appendHeader("*", Int64(count))
@@ -40,7 +40,7 @@ struct AggregateReply {
     mutating func append(_ value: Reply) throws {
         guard encodesValues else {
             let size = value.size
-            try budget.holdForCommand(size.bytes + size.values * (Footprint.array + Footprint.slots))
+            try budget.holdForCommand(size.bytes + size.values * (Footprint.array + Footprint.elementReferences))
             return values.append(value)
         }
         let before = output.count

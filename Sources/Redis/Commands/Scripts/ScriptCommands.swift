@@ -4,10 +4,10 @@ import KVProtocols
 enum ScriptCommands {
     static let all = [
         Command("eval", -3, flags, keys: .counted(at: 2)) {
-            try evaluate($0, $1, isReadOnly: false, find: compileAndStore)
+            try evaluate($0, $1, isReadOnly: false, resolveScript: compileAndStore)
         },
         Command("eval_ro", -3, flags, keys: .counted(at: 2)) {
-            try evaluate($0, $1, isReadOnly: true, find: compileAndStore)
+            try evaluate($0, $1, isReadOnly: true, resolveScript: compileAndStore)
         },
         Command("evalsha", -3, flags, keys: .counted(at: 2)) { try evaluateStored($0, $1, isReadOnly: false) },
         Command("evalsha_ro", -3, flags.subtracting(.mayWrite), keys: .counted(at: 2)) {
@@ -20,7 +20,7 @@ enum ScriptCommands {
     private static let noScriptError = CommandError(code: "NOSCRIPT", "No matching script. Please use EVAL.")
 
     private static func engine(of context: CommandContext) throws -> any ScriptEngine {
-        guard let engine = context.environment.scripts else { throw CommandError("scripting is not available") }
+        guard let engine = context.environment.scriptEngine else { throw CommandError("scripting is not available") }
         return engine
     }
 
@@ -28,14 +28,14 @@ enum ScriptCommands {
 
     private static func evaluate(
         _ arguments: [Bytes], _ context: CommandContext, isReadOnly: Bool,
-        find: (Bytes, CommandContext) throws -> Script
+        resolveScript: (Bytes, CommandContext) throws -> Script
     ) throws -> Reply {
         let keyCount = try arguments[2].integer()
         guard keyCount <= arguments.count - 3 else {
             throw CommandError("Number of keys can't be greater than number of args")
         }
         guard keyCount >= 0 else { throw CommandError("Number of keys can't be negative") }
-        let script = try find(arguments[1], context)
+        let script = try resolveScript(arguments[1], context)
         guard !isReadOnly || !script.hasShebang || script.isReadOnly else {
             return .failure("ERR Can not execute a script with write flag using *_ro command.")
         }
@@ -59,7 +59,7 @@ enum ScriptCommands {
     }
 
     private static func compile(_ text: Bytes, _ context: CommandContext) throws -> Script {
-        try context.budget.spend(Work.digesting(text.count))
+        try context.budget.spend(Work.hashing(text.count))
         let (engine, digest) = (try engine(of: context), SHA1.hexDigest(text))
         if let script = engine.cachedScript(digest) { return script }
         let script = try Script(text, digest: digest)
@@ -71,8 +71,8 @@ enum ScriptCommands {
         -> Reply
     {
         guard arguments[1].count == 40 else { throw noScriptError }
-        return try evaluate(arguments, context, isReadOnly: isReadOnly) { name, context in
-            guard let script = try storedScript(name, context) else { throw noScriptError }
+        return try evaluate(arguments, context, isReadOnly: isReadOnly) { requestedDigest, context in
+            guard let script = try storedScript(requestedDigest, context) else { throw noScriptError }
             return script
         }
     }
@@ -80,14 +80,14 @@ enum ScriptCommands {
     /// Looks up a script by its digest. The stored record decides whether a script exists, because the `ScriptEngine`'s
     /// cache does not see SCRIPT FLUSH or rollbacks. A corrupt record is treated as missing, so that clients send the
     /// script again.
-    private static func storedScript(_ name: Bytes, _ context: CommandContext) throws -> Script? {
-        guard name.count == 40 else { return nil }
-        let digest = name.map { $0 &- 0x41 < 6 ? $0 | 0x20 : $0 }
+    private static func storedScript(_ requestedDigest: Bytes, _ context: CommandContext) throws -> Script? {
+        guard requestedDigest.count == 40 else { return nil }
+        let digest = requestedDigest.map { $0 &- 0x41 < 6 ? $0 | 0x20 : $0 }
         guard digest.allSatisfy({ $0 &- 0x30 < 10 || $0 &- 0x61 < 6 }),
             let text = try context.keyspace.useScript(at: context.keyspace.scriptKey(digest))
         else { return nil }
-        if let script = context.environment.scripts?.cachedScript(digest) { return script }
-        try context.budget.spend(Work.digesting(text.count))
+        if let script = context.environment.scriptEngine?.cachedScript(digest) { return script }
+        try context.budget.spend(Work.hashing(text.count))
         return SHA1.hexDigest(text) == digest ? try Script(text, digest: digest) : nil
     }
 

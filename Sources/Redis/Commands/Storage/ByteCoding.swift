@@ -22,7 +22,7 @@ extension Bytes {
     }
 
     /// Appends the length and then the bytes.
-    package mutating func appendSized(_ bytes: Bytes) {
+    package mutating func appendLengthPrefixed(_ bytes: Bytes) {
         appendCount(bytes.count)
         append(contentsOf: bytes)
     }
@@ -79,7 +79,7 @@ package struct ByteReader {
     }
 
     /// Reads a length and then that many bytes.
-    package mutating func sized() throws -> Bytes { try take(length()) }
+    package mutating func lengthPrefixed() throws -> Bytes { try take(length()) }
 
     package mutating func take(_ length: Int) throws -> Bytes {
         let range = try skip(length)

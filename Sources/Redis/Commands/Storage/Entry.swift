@@ -95,7 +95,7 @@ package struct Entry: Hashable, Sendable {
     package static func fullKey(in stored: Bytes) throws -> Bytes {
         var reader = try Envelope.open(stored)
         try reader.skip(1)
-        return try reader.sized()
+        return try reader.lengthPrefixed()
     }
 
     /// Encodes the entry as a record.
@@ -106,7 +106,7 @@ package struct Entry: Hashable, Sendable {
         }
         var bytes = Envelope.header(kind: type.rawValue)
         bytes.reserveCapacity(payload.count + 48)
-        bytes.appendSized(fullKey ?? [])
+        bytes.appendLengthPrefixed(fullKey ?? [])
         if type != .string {
             bytes.appendCount(count)
             bytes.appendVarint(treeID)

@@ -94,14 +94,14 @@ package final class Keyspace {
         try moveExpiryTask(of: recordKey, from: old, to: isKept ? entry : nil)
         if let old, old.treeID != entry.treeID { try scheduleReclaim(old, at: recordKey) }
         if !isKept { try scheduleReclaim(entry, at: recordKey) }
-        if old?.type == .stream { try noteChange(of: key, in: database, type: .stream) }
-        if isKept, entry.type != .string { try noteChange(of: key, in: database, type: entry.type) }
+        if old?.type == .stream { try recordChange(of: key, in: database, type: .stream) }
+        if isKept, entry.type != .string { try recordChange(of: key, in: database, type: entry.type) }
         try records.put(recordKey, isKept ? entry.encoded(fullKey: isTruncated ? key : nil) : nil)
     }
 
-    private func noteChange(of key: Bytes, in database: Int, type: ValueType) throws {
+    private func recordChange(of key: Bytes, in database: Int, type: ValueType) throws {
         guard changedCollections.last.map({ $0 != (database, key, type) }) ?? true else { return }
-        try budget.holdForRequest(Footprint.slots + Footprint.of(key))
+        try budget.holdForRequest(Footprint.elementReferences + Footprint.of(key))
         changedCollections.append((database, key, type))
     }
 
@@ -109,7 +109,7 @@ package final class Keyspace {
     @discardableResult
     package func delete(_ key: Bytes, in database: Int) throws -> Bool {
         let recordKey: Key = try storedKey(key, in: database)
-        if try head(at: recordKey)?.type == .stream { try noteChange(of: key, in: database, type: .stream) }
+        if try head(at: recordKey)?.type == .stream { try recordChange(of: key, in: database, type: .stream) }
         return try delete(recordKey)
     }
 
@@ -118,7 +118,7 @@ package final class Keyspace {
     package func take(_ key: Bytes, in database: Int) throws -> Entry? {
         guard let entry = try get(key, in: database) else { return nil }
         let recordKey = try storedKey(key, in: database)
-        if entry.type == .stream { try noteChange(of: key, in: database, type: .stream) }
+        if entry.type == .stream { try recordChange(of: key, in: database, type: .stream) }
         try moveExpiryTask(of: recordKey, from: entry, to: nil)
         try records.put(recordKey, nil)
         return entry
@@ -159,7 +159,7 @@ package final class Keyspace {
         let start = after.flatMap { try? Key(validating: spacePrefix + $0) }
         let page = try records.scan(prefix: spacePrefix + plainPrefix, after: start, limit: limit)
         var (keys, pageEnd) = ([Bytes](), page.reach)
-        let readBytesLimit = records.readBytes + records.limits.readBytes / 8
+        let readBytesLimit = records.readBytes + records.limits.maximumReadBytes / 8
         for recordKey in page.keys {
             if let key = try redisKey(at: recordKey, in: spacePrefix) { keys.append(key) }
             // Recovering a truncated key requires reading its value, so a full page could exceed the limit on reads.
@@ -177,7 +177,7 @@ package final class Keyspace {
         let key =
             try KeyLayout.unescaped(recordKey.bytes[spacePrefix.count...])
             ?? records.get(recordKey).flatMap { try? Entry.fullKey(in: $0.bytes) }
-        try budget.spend(Work.digesting(key?.count ?? 0))
+        try budget.spend(Work.hashing(key?.count ?? 0))
         return key.flatMap { KeyLayout.storedKey($0, in: spacePrefix).key == recordKey ? $0 : nil }
     }
 
@@ -185,7 +185,7 @@ package final class Keyspace {
         guard key.count <= CommandLimits.keyBytes else {
             throw CommandAbort.tooLarge("the key has \(key.count) bytes; the limit is \(CommandLimits.keyBytes)")
         }
-        try budget.spend(Work.value + Work.digesting(key.count))
+        try budget.spend(Work.perValue + Work.hashing(key.count))
         return KeyLayout.storedKey(key, in: try spacePrefix(of: database))
     }
 
@@ -194,7 +194,7 @@ package final class Keyspace {
     /// Emits a keyspace event. Call this after the write that the event reports.
     func notify(_ eventClass: EventClasses, _ name: String, _ key: Bytes, in database: Int) {
         guard emitsEvents(eventClass) else { return }
-        budget.spendOutsideRequest(Work.value)
+        budget.spendOutsideRequest(Work.perValue)
         outbox.add(.event(name, key: key, database: database, channels: eventClasses.channels))
     }
 
@@ -265,7 +265,7 @@ package final class Keyspace {
     /// Empties a database in O(1).
     package func flush(_ database: Int) throws {
         var root = try root()
-        try schedule(ReclaimTask(.space, id: root.spaceIDs[database]))
+        try schedule(ReclaimTask(.databaseSpace, id: root.spaceIDs[database]))
         root.spaceIDs[database] = newID()
         try save(root)
     }

@@ -23,14 +23,14 @@ package struct CommandLimits: Hashable, Sendable {
     package var pageBytes = 2 << 10
     /// The limits on writes. The defaults fit one transaction of the store, and the executor raises them when it can
     /// use a `WriteSet`.
-    package var writtenRecords = transactionRecords
-    package var writtenBytes = transactionBytes
+    package var maximumWrittenRecords = transactionRecords
+    package var maximumWrittenBytes = transactionBytes
     /// The maximum reply size of a request that writes. It is limited because that reply is stored in a deduplication
     /// record, but it must be large enough for a pop of the longest element.
     package var storedReplyBytes: Int = 9 << 20
-    /// The maximum number of keys read. The pages of a collection count only towards `readBytes`.
+    /// The maximum number of keys read. The pages of a collection count only towards `maximumReadBytes`.
     package var maximumReadKeys = 25_000
-    package var readBytes = 128 << 20
+    package var maximumReadBytes = 128 << 20
     /// The limits of a `RequestBudget`. The work limit is in the units of `Work`. The memory limit excludes the
     /// arguments and Lua's heap.
     package var workUnits = 4_000_000_000

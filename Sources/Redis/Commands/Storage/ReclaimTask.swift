@@ -8,7 +8,7 @@ struct ReclaimTask: Hashable {
         /// The pages of a collection.
         case tree = 0
         /// The keys of a flushed numbered database.
-        case space = 1
+        case databaseSpace = 1
         /// The scripts of a flushed script generation.
         case scripts = 2
         /// The parts of an aborted `WriteSet`.
@@ -33,14 +33,14 @@ struct ReclaimTask: Hashable {
     init(encoded: Bytes) throws {
         var reader = try Envelope.open(encoded, as: .reclaim)
         guard let kind = Kind(rawValue: try reader.byte()) else { throw MalformedBytes() }
-        self.init(kind, id: try reader.varint(), dueAt: try reader.varint(), headKey: try reader.sized())
+        self.init(kind, id: try reader.varint(), dueAt: try reader.varint(), headKey: try reader.lengthPrefixed())
     }
 
     var encoded: RecordSet.Value {
         var bytes = Envelope.header(.reclaim) + [kind.rawValue]
         bytes.appendVarint(id)
         bytes.appendVarint(dueAt)
-        bytes.appendSized(headKey)
+        bytes.appendLengthPrefixed(headKey)
         return RecordSet.Value(bytes)
     }
 
@@ -59,7 +59,7 @@ struct ReclaimTask: Hashable {
     func prefix(in layout: KeyLayout) -> Bytes {
         switch kind {
         case .tree: layout.pagesPrefix(of: id)
-        case .space: layout.spacePrefix(id)
+        case .databaseSpace: layout.spacePrefix(id)
         case .scripts: layout.scriptsPrefix(generation: id)
         case .writeSet: layout.writeSetPrefix(id)
         }

@@ -126,7 +126,7 @@ package struct Reclaimer {
     /// database's root record that refers to them, or change the collection's expiry.
     private func classify(_ task: ReclaimTask, in keyspace: Keyspace) throws -> TaskStatus {
         switch task.kind {
-        case .space: return try keyspace.root().spaceIDs.contains(task.id) ? .obsolete : .garbage
+        case .databaseSpace: return try keyspace.root().spaceIDs.contains(task.id) ? .obsolete : .garbage
         case .scripts: return try keyspace.root().scriptGeneration == task.id ? .obsolete : .garbage
         // A pending write set deletes its parts itself, or writes this task again when it is aborted.
         case .writeSet: return task.id == keyspace.pendingWriteSetID ? .obsolete : .garbage

@@ -11,13 +11,13 @@ package protocol RecordSource: AnyObject {
     /// although more keys follow.
     func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?)
     /// Called periodically while a group commit runs. Throwing interrupts the group commit.
-    /// - Parameter total: the units of work that `RequestBudget` has charged to the group commit, including the work
-    ///   that is about to be done.
-    func willWork(total: Int) throws
+    /// - Parameter totalWork: the units of work that `RequestBudget` has charged to the group commit, including the
+    ///   work that is about to be done.
+    func checkMayContinue(totalWork: Int) throws
 }
 
 extension RecordSource {
-    package func willWork(total: Int) {}
+    package func checkMayContinue(totalWork: Int) {}
 }
 
 /// The records that a group commit has read and written. Reads see earlier writes, and the time does not advance.
@@ -195,8 +195,8 @@ package final class RecordSet {
             return Slot(hasExpired: record?.value != nil)
         }
         usage.readBytes += bytes.count
-        guard usage.readBytes - usageAtRequestStart.readBytes <= limits.readBytes else {
-            throw CommandAbort.overLimit("reads more than \(limits.readBytes) bytes")
+        guard usage.readBytes - usageAtRequestStart.readBytes <= limits.maximumReadBytes else {
+            throw CommandAbort.overLimit("reads more than \(limits.maximumReadBytes) bytes")
         }
         try budget.spend(Work.copying(bytes.count))
         try budget.holdForRequest(bytes.count)
@@ -247,15 +247,16 @@ package final class RecordSet {
         if value != nil { usage.storedValues += 1 }
         undoLog.append((index, slots[index].value, slots[index].isWritten))
         set(index, value, isWritten: true)
-        guard usage.writtenRecords - usageAtRequestStart.writtenRecords <= limits.writtenRecords else {
-            throw CommandAbort.overWriteLimit("\(limits.writtenRecords) records")
+        guard usage.writtenRecords - usageAtRequestStart.writtenRecords <= limits.maximumWrittenRecords else {
+            throw CommandAbort.overWriteLimit("\(limits.maximumWrittenRecords) records")
         }
-        guard usage.writtenBytes - usageAtRequestStart.writtenBytes <= limits.writtenBytes else {
-            throw CommandAbort.overWriteLimit("\(limits.writtenBytes) bytes")
+        guard usage.writtenBytes - usageAtRequestStart.writtenBytes <= limits.maximumWrittenBytes else {
+            throw CommandAbort.overWriteLimit("\(limits.maximumWrittenBytes) bytes")
         }
         try budget.holdForRequest(usage.writtenBytes - bytesBefore)
         undoLogGrowthBytes += Footprint.array + (undoLog[undoLog.count - 1].value?.bytes.count ?? 0)
-        if undoLogGrowthBytes > min(limits.readBytes, limits.writtenBytes, CommandLimits.transactionBytes) {
+        if undoLogGrowthBytes > min(limits.maximumReadBytes, limits.maximumWrittenBytes, CommandLimits.transactionBytes)
+        {
             try compactUndo()
         }
     }
@@ -313,10 +314,12 @@ package final class RecordSet {
     }
 
     /// The number of values stored since `beginNextRequest`, including values that were rolled back.
-    var requestStoreCount: Int { usage.storedValues - usageAtRequestStart.storedValues }
+    var requestStoredValueCount: Int { usage.storedValues - usageAtRequestStart.storedValues }
 
     /// How many more records may be written before the next `beginNextRequest`.
-    var remainingWrites: Int { limits.writtenRecords - (usage.writtenRecords - usageAtRequestStart.writtenRecords) }
+    var remainingWrites: Int {
+        limits.maximumWrittenRecords - (usage.writtenRecords - usageAtRequestStart.writtenRecords)
+    }
 
     private func rollBack(to position: Int) {
         while undoLog.count > position, let last = undoLog.popLast() {

@@ -4,8 +4,8 @@
 /// Records, pages, tree items, scans and replies are charged where they are created. A command charges only for its own
 /// loops and copies.
 package final class RequestBudget {
-    /// The units of work between calls to `RecordSource.willWork`. Reporting at intervals keeps a charge as cheap as an
-    /// addition.
+    /// The units of work between calls to `RecordSource.checkMayContinue`. Reporting at intervals keeps a charge as
+    /// cheap as an addition.
     private static let reportInterval = 100_000
 
     private let source: any RecordSource
@@ -54,7 +54,7 @@ package final class RequestBudget {
 
     private func checkWork() throws {
         guard totalWork - workBeforeRequest <= workLimit else { throw CommandAbort.tooMuchWork }
-        try source.willWork(total: totalWork)
+        try source.checkMayContinue(totalWork: totalWork)
         workAtNextCheck = totalWork + min(Self.reportInterval, workLimit - (totalWork - workBeforeRequest))
     }
 
@@ -71,7 +71,9 @@ package final class RequestBudget {
 
     /// Charges memory for an element that the command collects, including the element's slots in two arrays or a hash
     /// table. The charge lasts until the next command starts.
-    func holdForCommand(element: Bytes) throws { try holdForCommand(Footprint.slots + Footprint.of(element)) }
+    func holdForCommand(element: Bytes) throws {
+        try holdForCommand(Footprint.elementReferences + Footprint.of(element))
+    }
 
     /// Charges memory until the request ends. A negative number releases that many bytes.
     func holdForRequest(_ bytes: Int) throws {
@@ -105,7 +107,7 @@ enum Work {
     /// Visiting, comparing or skipping one element.
     static let step = 30
     /// Creating and releasing one array, argument or reply.
-    static let value = 60
+    static let perValue = 60
     /// Using a hash table or a record that is in memory.
     static let lookup = 150
     /// Changing a page, or starting a command.
@@ -123,7 +125,7 @@ enum Work {
     /// Matching a pattern. Each step compares one element of the pattern, which takes several branches.
     static func matching(_ steps: Int) -> Int { 10 * steps }
     /// Computing a cryptographic hash.
-    static func digesting(_ bytes: Int) -> Int { 8 * bytes }
+    static func hashing(_ bytes: Int) -> Int { 8 * bytes }
 }
 
 /// The approximate sizes of values in memory, in bytes.
@@ -131,7 +133,7 @@ enum Footprint {
     /// The header of an array, and the allocator's overhead.
     static let array = 48
     /// The references that hold an element while it is collected into a reply.
-    static let slots = 48
+    static let elementReferences = 48
     /// The key and the bookkeeping of a record or page.
     static let record = 256
 

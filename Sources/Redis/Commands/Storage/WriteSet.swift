@@ -59,7 +59,7 @@ package struct WriteSet {
     package var stepNumbers: Range<Int> { firstStep..<firstStep + steps.count }
 
     /// Whether this is the marker's write set, and every step that remains to be applied has been read or staged.
-    package func hasRemainingSteps(_ marker: WriteSetMarker) -> Bool {
+    package func coversRemainingSteps(_ marker: WriteSetMarker) -> Bool {
         id == marker.id
             && marker.remainingSteps.allSatisfy { stepNumbers.contains($0) && steps[$0 - firstStep].partCount > 0 }
     }
@@ -74,11 +74,11 @@ package struct WriteSet {
     package mutating func stage(step: Int, partBytes: Int) -> [Write] {
         var bytes: Bytes = []
         for (key, value) in writes(of: step) {
-            bytes.appendSized(Bytes(key.bytes[layout.prefix.count...]))
+            bytes.appendLengthPrefixed(Bytes(key.bytes[layout.prefix.count...]))
             bytes.append(value == nil ? 0 : 1)
             guard let value else { continue }
             bytes.appendVarint(value.expiresAt)
-            bytes.appendSized(value.bytes)
+            bytes.appendLengthPrefixed(value.bytes)
         }
         let size: Int = partBytes - Self.headerBytes
         let count: Int = (bytes.count + size - 1) / size
@@ -122,9 +122,9 @@ package struct WriteSet {
     private func decode(_ bytes: Bytes) throws -> [Write] {
         var (reader, writes): (ByteReader, [Write]) = (ByteReader(bytes), [])
         while reader.remaining > 0 {
-            let key: Key = try Key(validating: layout.prefix + reader.sized())
+            let key: Key = try Key(validating: layout.prefix + reader.lengthPrefixed())
             let expiresAt: UInt64? = try reader.byte() == 0 ? nil : reader.varint()
-            writes.append((key, try expiresAt.map { RecordSet.Value(try reader.sized(), expiresAt: $0) }))
+            writes.append((key, try expiresAt.map { RecordSet.Value(try reader.lengthPrefixed(), expiresAt: $0) }))
         }
         return writes
     }

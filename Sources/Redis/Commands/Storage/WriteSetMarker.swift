@@ -30,7 +30,7 @@ package struct WriteSetMarker: Hashable, Sendable {
         else { return nil }
         self.init(id: id, steps: first..<first + count, root: nil)
         for _ in 0..<exceptionCount {
-            guard let step = try? reader.count(), let bits = try? reader.sized(), steps.contains(step),
+            guard let step = try? reader.count(), let bits = try? reader.lengthPrefixed(), steps.contains(step),
                 step > first || !bits.isEmpty
             else { return nil }
             exceptions[step] = bits
@@ -44,7 +44,7 @@ package struct WriteSetMarker: Hashable, Sendable {
         for count in [steps.lowerBound, steps.count, exceptions.count] { bytes.appendCount(count) }
         for (step, bits) in exceptions.sorted(by: { $0.key < $1.key }) {
             bytes.appendCount(step)
-            bytes.appendSized(bits)
+            bytes.appendLengthPrefixed(bits)
         }
         return bytes + (root ?? [])
     }

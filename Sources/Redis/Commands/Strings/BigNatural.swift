@@ -95,6 +95,7 @@ struct BigNatural {
         while words.last == 0 { words.removeLast() }
     }
 
+    /// 10^`power`, or the largest power of ten that fits in a word if `power` exceeds `wordDigits`.
     private static func powerOfTen(upTo power: Int) -> UInt64 {
         (0..<min(power, wordDigits)).reduce(1) { product, _ in product * 10 }
     }

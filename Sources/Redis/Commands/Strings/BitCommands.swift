@@ -74,8 +74,8 @@ enum BitCommands {
             // A source key that is listed several times counts towards the read limit only once, so that limit does not
             // bound the work.
             size += max(source.count, result.count)
-            guard size <= context.limits.readBytes else {
-                throw CommandAbort.overLimit("combines more than \(context.limits.readBytes) bytes")
+            guard size <= context.limits.maximumReadBytes else {
+                throw CommandAbort.overLimit("combines more than \(context.limits.maximumReadBytes) bytes")
             }
             try context.budget.spend(Work.examining(max(source.count, result.count)))
             source.padWithZeros(to: result.count)

@@ -38,10 +38,10 @@ enum BitFieldCommands {
         while let name = remaining.popFirst()?.keyword {
             try context.budget.spend(Work.edit)
             if name == "overflow", let mode = remaining.popFirst()?.keyword {
-                guard let named = BitField.Overflow(rawValue: mode) else {
+                guard let parsedMode = BitField.Overflow(rawValue: mode) else {
                     throw CommandError("Invalid OVERFLOW type specified")
                 }
-                overflow = named
+                overflow = parsedMode
                 continue
             }
             guard let action = Action(rawValue: name), remaining.count >= (action == .get ? 2 : 3) else {

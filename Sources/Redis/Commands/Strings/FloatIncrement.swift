@@ -25,7 +25,7 @@ enum FloatIncrement {
             exponent.count == text.count
             ? 0 : exponent.reversed().reduce(0) { $1 &- 0x30 < 10 ? min($0 * 10 + Int($1 - 0x30), maximumDigits) : $0 }
         let digits = min(text.count + power, maximumDigits)
-        return Work.edit + digits * Work.value + digits * digits / 16
+        return Work.edit + digits * Work.perValue + digits * digits / 16
     }
 
     /// Throws unless the increment is a finite number. HINCRBYFLOAT checks this before it reads the key.

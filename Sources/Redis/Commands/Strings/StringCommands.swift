@@ -21,7 +21,7 @@ enum StringCommands {
         let (key, options) = (arguments[1], try SetOptions(set: arguments[3...]))
         var entry = Entry(payload: arguments[2])
         if case .change(let form, let time) = options.expiry {
-            entry.expiresAt = try form.deadline(positive: time, of: arguments, now: context.now)
+            entry.expiresAt = try form.deadline(parsingPositive: time, of: arguments, now: context.now)
         }
         let previous = options.returnsPrevious ? Reply.optional(try context.get(key, as: .string)?.payload) : nil
         if let mustExist = options.mustExist, try context.contains(key) != mustExist { return previous ?? .null }
@@ -37,7 +37,7 @@ enum StringCommands {
 
     private static func set(_ arguments: [Bytes], expiring form: ExpiryForm, _ context: CommandContext) throws -> Reply
     {
-        let deadline = try form.deadline(positive: arguments[2], of: arguments, now: context.now)
+        let deadline = try form.deadline(parsingPositive: arguments[2], of: arguments, now: context.now)
         try context.put(arguments[1], Entry(payload: arguments[3], expiresAt: deadline), event: "set")
         context.notify(.generic, "expire", arguments[1])
         return .ok
@@ -61,7 +61,7 @@ enum StringCommands {
         let previous = entry.expiresAt
         switch options.expiry {
         case .change(let form, let time):
-            entry.expiresAt = try form.deadline(positive: time, of: arguments, now: context.now)
+            entry.expiresAt = try form.deadline(parsingPositive: time, of: arguments, now: context.now)
         case .remove: entry.expiresAt = 0
         case .keep, nil: break
         }

@@ -143,13 +143,13 @@ final class BlockedCommands {
     private func receive(_ completion: Completion, for blocked: BlockedCommand) {
         blocked.attempt = nil
         if case .responses(let responses) = completion,
-            case .blocked(let session, let ticket, let timeout, let retry)? = responses.first
+            case .blocked(let session, let ticket, let timeout, let retryArguments)? = responses.first
         {
             guard blocked.chargedBytes > 0 || charge(blocked) else {
                 cancel(blocked.waiter.id)
                 return blocked.completion(.responses([.reply(Self.quotaError.reply.encoded(as: .resp2))]))
             }
-            if let retry, let call = try? Request.Call(retry) { blocked.request.body = .call(call) }
+            if let retryArguments, let call = try? Request.Call(retryArguments) { blocked.request.body = .call(call) }
             let expiresAt = blocked.expiresAt ?? (timeout == 0 ? .max : blocked.startedAt + min(timeout, 1 << 62))
             (blocked.waiter.ticket, blocked.session, blocked.expiresAt) = (ticket, session, expiresAt)
             nextExpiryAt = min(nextExpiryAt, expiresAt)

@@ -23,7 +23,7 @@ package enum Failure: Hashable, Sendable {
     case unavailable
     case diskFull
     /// The requests were not sent to another leader, because they may have caused earlier leaders to fail.
-    case suspected
+    case suspectedOfLeaderFailure
     /// The cluster level is too low.
     case unsupported
 }

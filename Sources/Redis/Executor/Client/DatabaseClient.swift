@@ -159,9 +159,9 @@ package final class DatabaseClient {
 
     /// Records that the leader has disappeared. Call this before completing the calls that were waiting for that
     /// leader.
-    package func noteLostLeader() {
-        readLane.noteLostLeader()
-        writeLane.noteLostLeader()
+    package func recordLostLeader() {
+        readLane.recordLostLeader()
+        writeLane.recordLostLeader()
     }
 
     package func advance() {
@@ -219,7 +219,7 @@ package final class DatabaseClient {
     }
 
     private func receive(_ pollReply: PollReply) {
-        var reportedEnd: EndedLeadership?
+        var sentResumePoint: EndedLeadership?
         if pollReply.session != session {
             earlierSessions = earlierSessions.suffix(Self.maximumEarlierSessions - 1) + [(session, receivedEventCount)]
             session = pollReply.session
@@ -228,16 +228,16 @@ package final class DatabaseClient {
             // Unless it was resumed, the new session has collected no events so far, and the previous session may have
             // ended with undelivered events.
             if !pollReply.isResumed { subscriptions.disconnectEventSubscribers(of: subscriptions.topics) }
-            reportedEnd = resumesAfter
+            sentResumePoint = resumesAfter
             // Announce only the current topics, whose number the quotas limit. Earlier unsubscribes need no
             // announcement, because a new session starts without subscribers.
             (unannouncedTopics, unannouncedBytes) = (Set(subscriptions.topics), 0)
         }
         let bytes: Int = exchange(&unannouncedBytes, with: 0)
         retriedBytes += bytes
-        announce(Array(exchange(&unannouncedTopics, with: []))) { [self, reportedEnd] in
+        announce(Array(exchange(&unannouncedTopics, with: []))) { [self, sentResumePoint] in
             retriedBytes -= bytes
-            if resumesAfter == reportedEnd { resumesAfter = nil }
+            if resumesAfter == sentResumePoint { resumesAfter = nil }
         }
         if let end = pollReply.leadershipEnd { resumesAfter = end }
         let duplicateCount = Int(clamping: receivedEventCount - min(receivedEventCount, pollReply.offset))

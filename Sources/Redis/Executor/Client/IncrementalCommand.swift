@@ -30,7 +30,7 @@ final class IncrementalCommand {
         encodedElements += part ?? []
         guard encodedElements.count <= CommandLimits.replyBytes else {
             let error = CommandError("the reply exceeds \(CommandLimits.replyBytes) bytes; use SCAN")
-            return completion(.responses([.reply(error.reply.encoded(as: request.version))]))
+            return completion(.responses([.reply(error.reply.encoded(as: request.protocolVersion))]))
         }
         request.resumePosition = next
         guard next == nil else { return start() }

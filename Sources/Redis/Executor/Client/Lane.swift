@@ -79,7 +79,7 @@ final class Lane {
 
     func isNext(_ submission: Submission) -> Bool { inFlightBatch == nil && queue.first === submission }
 
-    func noteLostLeader() { attempt.hasLostLeader = true }
+    func recordLostLeader() { attempt.hasLostLeader = true }
 
     func advance(now: UInt64) {
         guard !isIdle else { return }
@@ -121,16 +121,16 @@ final class Lane {
         } else if !isForWrites, !current.submissions.isEmpty, now >= attempt.startedAt + Self.cancelDelay {
             // The executor cancels a read when the next batch arrives, even an empty one.
             attempt.id += 1
-            inFlightBatch = makeBatch() ?? numberBatch(of: [])
+            inFlightBatch = makeBatch() ?? makeInFlightBatch(of: [])
         }
     }
 
     private func makeBatch() -> InFlightBatch? {
         let submissions = queue.takeBatch()
-        return submissions.isEmpty ? nil : numberBatch(of: submissions)
+        return submissions.isEmpty ? nil : makeInFlightBatch(of: submissions)
     }
 
-    private func numberBatch(of submissions: [Submission]) -> InFlightBatch {
+    private func makeInFlightBatch(of submissions: [Submission]) -> InFlightBatch {
         lastBatchNumber += 1
         batchCount += 1
         for submission in submissions { submission.isSent = true }
@@ -174,7 +174,7 @@ final class Lane {
         guard let current = inFlightBatch.take() else { return }
         defer { messageSender.host.schedule(after: 0) }
         let elapsed = messageSender.host.now - attempt.startedAt
-        timeoutPolicy.noteReply(reply, elapsed: elapsed, now: messageSender.host.now)
+        timeoutPolicy.recordReply(reply, elapsed: elapsed, now: messageSender.host.now)
         switch reply {
         case .response(let bytes):
             guard let responses = try? Response.list(from: bytes) else { return resendAfterUnknownOutcome(current) }
@@ -215,9 +215,9 @@ final class Lane {
             // submission has only simple commands, its size then explains why the leader seemed stuck.
             let isDelayExplainedBySize: Bool =
                 messageSender.host.clusterLevel >= ClusterLevel.memoryLimitedResends && submission.hasOnlySimpleCommands
-            submission.noteLostLeader(
+            submission.recordLostLeader(
                 wasStuck: attempt.isStuck && !isDelayExplainedBySize, wasCommitting: wasCommitting)
-            if submission.isSuspected, !isForWrites { submission.finish(.failed(.suspected)) }
+            if submission.isSuspected, !isForWrites { submission.finish(.failed(.suspectedOfLeaderFailure)) }
         }
     }
 
@@ -248,17 +248,17 @@ final class Lane {
         // If the batch was cut short, the last request that ran is the one that filled the executor's group commit.
         let wasSlow = messageSender.host.now >= attempt.startedAt + Self.slowBatchMilliseconds
         if respondedCount > 0, wasSlow || respondedCount < submissions.count {
-            queue.noteHeavyClient(submissions[respondedCount - 1].client, wasSlow: wasSlow)
+            queue.recordHeavyClient(submissions[respondedCount - 1].client, wasSlow: wasSlow)
         }
         if isForWrites {
-            queue.noteWriteBatch(submissions: respondedCount, responses: responses.count, now: messageSender.host.now)
+            queue.recordWriteBatch(submissions: respondedCount, responses: responses.count, now: messageSender.host.now)
         }
         for (submission, result) in zip(submissions, results) {
             let isPlaceholderResponse = submission.isSuspected && result.first == .reply([])
-            submission.finish(isPlaceholderResponse ? .failed(.suspected) : .responses(result))
+            submission.finish(isPlaceholderResponse ? .failed(.suspectedOfLeaderFailure) : .responses(result))
         }
         for submission in submissions[respondedCount...] where submission.isSuspected {
-            submission.finish(.failed(.suspected))
+            submission.finish(.failed(.suspectedOfLeaderFailure))
         }
     }
 }

@@ -21,7 +21,7 @@ struct LaneTimeouts {
     /// response, because otherwise the message's size does not explain the delay.
     var waitsForTransfer: Bool { failingSince == nil }
 
-    mutating func noteReply(_ reply: ApplicationReply, elapsed: UInt64, now: UInt64) {
+    mutating func recordReply(_ reply: ApplicationReply, elapsed: UInt64, now: UInt64) {
         let isOverloaded = isForWrites && reply == .rejected(.overloaded)
         deadlineMargin = isOverloaded ? min(max(deadlineMargin, 3 * elapsed, timeout / 8), timeout / 2) : 0
         if case .response = reply { failingSince = nil } else { failingSince = failingSince ?? now }

@@ -26,7 +26,7 @@ final class MessageSender {
         guard host.clusterLevel >= ClusterLevel.largeCommits else { return completion(.unsupported) }
         lastUploadID += 1
         let first: MessagePart = MessagePart(
-            uploadID: lastUploadID, isRead: batch.mode == .reads, index: 0, isLast: false, bytes: [])
+            uploadID: lastUploadID, isReadBatch: batch.mode == .reads, index: 0, isLast: false, bytes: [])
         send(message[...], from: first, timeout: timeout, completion: completion)
     }
 

@@ -99,7 +99,7 @@ final class Submission {
     ///   the batch as the cause, because an ordinary failure is sudden.
     /// - Parameter wasCommitting: whether the leader was busy with a write set. That explains the wait, and shows that
     ///   no command was running, so the first such failure does not count against the submission.
-    func noteLostLeader(wasStuck: Bool, wasCommitting: Bool) {
+    func recordLostLeader(wasStuck: Bool, wasCommitting: Bool) {
         if wasCommitting, !exchange(&hasIgnoredLeaderLoss, with: true) { return }
         lostLeaderCount += 1
         isSuspected = isSuspected || lostLeaderCount >= (isSmallAndSimple ? 3 : wasStuck && !wasCommitting ? 1 : 2)

@@ -33,14 +33,14 @@ struct SubmissionQueue {
 
     /// Records a completed batch of writes. If its size is in `lingerBatchSizes`, the next batch waits briefly for
     /// those clients to send again.
-    mutating func noteWriteBatch(submissions count: Int, responses: Int, now: UInt64) {
+    mutating func recordWriteBatch(submissions count: Int, responses: Int, now: UInt64) {
         guard Self.lingerBatchSizes.contains(count), responses <= Self.lingerBatchSizes.upperBound else { return }
         linger = ((submissions.count + count) * 7 / 8, now + Self.lingerMilliseconds)
     }
 
     /// Records the client whose request filled the last batch or made it slow. That client will wait behind the other
     /// clients.
-    mutating func noteHeavyClient(_ client: ClientIdentity, wasSlow: Bool) { heavyClient = (client, wasSlow) }
+    mutating func recordHeavyClient(_ client: ClientIdentity, wasSlow: Bool) { heavyClient = (client, wasSlow) }
 
     mutating func takeBatch() -> [Submission] {
         var (count, requests, bytes) = (0, 0, 0)

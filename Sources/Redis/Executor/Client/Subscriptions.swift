@@ -25,7 +25,7 @@ package final class Subscriptions {
 
     /// Returns the quota that applies to a client.
     /// - Parameter token: the name of a read-only token, or `nil` for all other clients.
-    package func quota(ofReadOnly token: String?) -> SubscriptionQuota {
+    package func quota(forReadOnlyToken token: String?) -> SubscriptionQuota {
         guard let token else { return sharedQuota }
         let quota = readOnlyQuotas[token] ?? SubscriptionQuota(.readOnly)
         readOnlyQuotas[token] = quota

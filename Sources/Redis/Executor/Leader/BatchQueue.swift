@@ -27,7 +27,7 @@ struct PendingBatch {
         batch.mode == .deletes || batch.mode.alwaysWritesDeduplicationRecord && fullDiskRejections > 0
     }
     /// Whether only plain deletes may run, so that the batch's pops and trims get the full-disk error too.
-    var onlyDeletes: Bool { batch.mode == .deletes && fullDiskRejections > 0 }
+    var allowsOnlyPlainDeletes: Bool { batch.mode == .deletes && fullDiskRejections > 0 }
 
     init(sender: UInt64, batch: Batch, reply: Reply) {
         self.sender = sender
@@ -40,7 +40,7 @@ struct PendingBatch {
     /// waiting, which would also block the deletes queued behind the batch.
     /// - Parameter hasRemovals: whether the rejected group commit had removals, such as pops and trims, which store
     ///   records although they remove data.
-    mutating func noteFullDisk(hasRemovals: Bool) -> Bool {
+    mutating func recordFullDisk(hasRemovals: Bool) -> Bool {
         fullDiskRejections += 1
         return batch.mode == .deletes
             ? hasRemovals : batch.mode.alwaysWritesDeduplicationRecord && fullDiskRejections == 1
@@ -96,7 +96,7 @@ struct BatchQueue {
 
     /// Pauses reads if a write has waited for a slow read. In that case, more writes are queued behind that write at
     /// its listener, and a second slow read would make them time out.
-    mutating func noteReads(elapsed duration: UInt64, now: UInt64) {
+    mutating func recordReads(elapsed duration: UInt64, now: UInt64) {
         guard duration >= Self.slowReadMilliseconds, batches.contains(where: { !$0.isRead }) else { return }
         readsPausedUntil = now + min(duration / 2, Self.maximumReadPause)
     }

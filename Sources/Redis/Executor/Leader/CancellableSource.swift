@@ -23,10 +23,10 @@ final class CancellableSource: RecordSource {
         source.continueOnWorker(with: reader)
     }
 
-    /// Runs one request. If `isLimited` is set and the request runs on the worker thread, it is aborted after
+    /// Runs one request. If `hasTimeLimit` is set and the request runs on the worker thread, it is aborted after
     /// `readOnlyTimeout`.
-    func run<Result>(isLimited: Bool, _ request: () throws -> Result) rethrows -> Result {
-        if isLimited, workerReader != nil { deadline = nowMilliseconds + Self.readOnlyTimeout }
+    func run<Result>(hasTimeLimit: Bool, _ request: () throws -> Result) rethrows -> Result {
+        if hasTimeLimit, workerReader != nil { deadline = nowMilliseconds + Self.readOnlyTimeout }
         defer { deadline = nil }
         return try request()
     }
@@ -42,8 +42,9 @@ final class CancellableSource: RecordSource {
         return page
     }
 
-    func willWork(total: Int) throws {
-        try source.willWork(total: total)
+    /// Also checks for cancellation with an empty read, which throws on the worker thread once the job is cancelled.
+    func checkMayContinue(totalWork: Int) throws {
+        try source.checkMayContinue(totalWork: totalWork)
         _ = try workerReader?.read([])
         try checkDeadline()
     }

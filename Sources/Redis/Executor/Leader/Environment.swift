@@ -10,7 +10,7 @@ final class Environment: CommandEnvironment {
     /// Whether the running command has to leave elements for the blocked clients that wait for them.
     var yieldsToWaiters = true
     private let makeEngine: () -> (any ScriptEngine)?
-    private(set) lazy var scripts: (any ScriptEngine)? = makeEngine()
+    private(set) lazy var scriptEngine: (any ScriptEngine)? = makeEngine()
 
     init(seed: UInt64, now: UInt64, makeEngine: @escaping () -> (any ScriptEngine)?) {
         var random = SplitMix64(seed: seed)
@@ -28,12 +28,12 @@ final class Environment: CommandEnvironment {
     func wakeCount(ofStream target: WaitList.Target, in keyspace: Keyspace) throws -> Int {
         guard let group = target.group else { return .max }
         keyspace.records.beginNextRequest()
-        let (count, expiresAt): (Int, UInt64) = try keyspace.readiness(
+        let (count, expiresAt): (Int, UInt64) = try keyspace.wakeCountAndExpiry(
             ofGroup: group, at: target.key, in: target.database)
-        waitList.noteExpiry(of: target, at: expiresAt)
+        waitList.recordExpiry(of: target, at: expiresAt)
         return count
     }
 
     var subscriberCountsByPattern: [Bytes: Int] { listeners.patterns }
-    var subscriptions: [[Topic: Int]] { listeners.subscriptions }
+    var subscriberCountsByListener: [[Topic: Int]] { listeners.subscriptions }
 }

@@ -24,6 +24,7 @@ final class Executor {
     private let limits: CommandLimits
     private let largeLimits: LargeCommitLimits
     private let environment: Environment
+    /// Commits write sets: the writes of a group commit that is too large for one transaction.
     private let writeSets: WriteSetDriver
     private let notifier: Notifier
     private let jobs: JobRunner
@@ -48,7 +49,7 @@ final class Executor {
     private let gracePeriodEndsAt: UInt64
     private var nextTickAt: UInt64 = 0
     /// Whether a leadership transfer should wait, because it could now make subscribers lose events.
-    private(set) var delaysHandOver = false
+    private(set) var delaysLeadershipTransfer = false
 
     init(host: any ApplicationHost, layout: KeyLayout, settings: RedisApplication.Settings, seed: UInt64) {
         var random = SplitMix64(seed: seed)
@@ -114,7 +115,7 @@ final class Executor {
         // Start no jobs while stepping down. A job would be rejected, which wakes blocked clients, and that would keep
         // their listeners from catching up.
         if !host.isSteppingDown { startJobs() }
-        delaysHandOver =
+        delaysLeadershipTransfer =
             host.now < gracePeriodEndsAt || hasSubscribers && (!isCaughtUp || !isQuiescent || notifier.hasBacklog)
     }
 
@@ -154,7 +155,7 @@ final class Executor {
                 advanceWriteSet()
             } else if writeSets.blocksCommands {
                 return
-            } else if !maintenance.startDueJob(onRestore: noteRestore) {
+            } else if !maintenance.startDueJob(onRestore: recordRestore) {
                 let batches = queue.take(now: host.now)
                 guard !batches.isEmpty else { return }
                 begin(batches)
@@ -175,7 +176,7 @@ final class Executor {
         environment.listeners.wake(environment.waitList.cancel(waiters, now: host.now))
     }
 
-    private func noteRestore(root: Bytes?) {
+    private func recordRestore(root: Bytes?) {
         notifier.root = root
         restartMaintenanceAndWakeAll()
     }
@@ -189,7 +190,7 @@ final class Executor {
 
     private func begin(_ batches: [PendingBatch]) {
         let view = replica.makeView()
-        let (keyspace, source, pending) = (view.keyspace, view.source, view.pending)
+        let (keyspace, source, pendingWritesView) = (view.keyspace, view.source, view.pending)
         let group = GroupCommit(batches, keyspace: keyspace, source: source, environment: environment, now: host.now)
         group.limitsReadOnlyTokens = host.now < writesExpectedUntil
         group.inherit(exchange(&uncheckedTargets, with: []))
@@ -197,17 +198,17 @@ final class Executor {
         if group.isRetry { host.suspendExpiry(of: layout.prefix) }
         let isSlow = host.areReadsSlow
         let allowsLargeCommit: Bool =
-            host.clusterLevel >= ClusterLevel.largeCommits && !keyspace.isFullDiskMode && pending == nil
+            host.clusterLevel >= ClusterLevel.largeCommits && !keyspace.isFullDiskMode && pendingWritesView == nil
         if allowsLargeCommit { keyspace.records.limits = largeLimits.raising(limits) }
         let work: () throws -> Transaction? = { [writeSets, limits, largeLimits] in
             // Ignore errors here: a record that cannot be prefetched fails the command that needs it.
             if isSlow { try? group.prefetch() }
-            if let marker = try keyspace.loadRoot(), marker != writeSets.corruptRootVersion {
+            if let markerVersion = try keyspace.loadRoot(), markerVersion != writeSets.corruptRootVersion {
                 throw LeaderSource.Interruption.needsWriteSet
             }
             try group.run()
             guard allowsLargeCommit, largeLimits.requiresLargeCommit(keyspace.records, beyond: limits) else {
-                return try Transaction(keyspace, over: pending)
+                return try Transaction(keyspace, over: pendingWritesView)
             }
             group.largeCommit = try LargeCommit(keyspace, limits: largeLimits)
             return nil
@@ -249,14 +250,14 @@ final class Executor {
     }
 
     private func finish(_ group: GroupCommit, _ outcome: Outcome, isWrite: Bool) {
-        maintenance.noteGroupCommit(group.keyspace, after: outcome, isWrite: isWrite)
+        maintenance.recordGroupCommit(group.keyspace, after: outcome, isWrite: isWrite)
         var retries = Array(group.batches[group.replies.count...])
         for index in retries.indices { retries[index].isPostponed = true }
         let startedBatches = group.batches[..<group.replies.count]
         defer {
             queue.requeue(retries)
             if startedBatches.allSatisfy(\.isRead) {
-                queue.noteReads(elapsed: group.elapsedMilliseconds, now: host.now)
+                queue.recordReads(elapsed: group.elapsedMilliseconds, now: host.now)
             }
         }
         if case .transacted(true, _) = outcome {
@@ -279,7 +280,7 @@ final class Executor {
                 pending.isPostponed = false
                 queue.requeue([pending], afterConflict: true)
             case .transacted: pending.reply(.rejected(.overloaded))
-            case .rejected(.full) where pending.noteFullDisk(hasRemovals: group.hasRemovals): retries.append(pending)
+            case .rejected(.full) where pending.recordFullDisk(hasRemovals: group.hasRemovals): retries.append(pending)
             case .rejected(let rejection) where !isWrite || pending.batch.mode != .reads:
                 pending.reply(.rejected(rejection))
             case .rejected: retries.append(pending)
@@ -287,8 +288,8 @@ final class Executor {
             }
         }
         if case .unknown = outcome {
-            replica.noteUnknownOutcome()
-            if isWrite { notifier.noteUnknownOutcome() }
+            replica.recordUnknownOutcome()
+            if isWrite { notifier.recordUnknownOutcome() }
             // Wake the waiters now. If the transaction takes effect, its resent batches get their responses from their
             // deduplication records without running again, which wakes no waiter.
             wake(after: group)
@@ -335,13 +336,13 @@ final class Executor {
     }
 
     private func finishWriteSetStep(_ outcome: Outcome?) {
-        if case .unknown = outcome { replica.noteUnknownOutcome() }
+        if case .unknown = outcome { replica.recordUnknownOutcome() }
         if outcome == .rejected(.overloaded), host.isFlushingBacklog {
-            writeSets.noteFlush(now: host.now)
+            writeSets.recordFlush(now: host.now)
         }
         // A value that expired while its write waited for disk space is never stored, so its expiry produces no event.
         if writeSets.pendingWrites != nil, outcome != nil, outcome != .rejected(.full) {
-            notifier.noteLostExpirations()
+            notifier.recordLostExpirations()
         }
         writeSets.finish(outcome, now: host.now, wall: host.wallMilliseconds)
         var mayHaveWritten = outcome != nil

@@ -45,7 +45,7 @@ final class GroupCommit {
         runner = RequestRunner(keyspace: keyspace, environment: environment, now: now)
         keyspace.isFullDiskMode = batches.contains(where: \.isForFullDisk)
         keyspace.hasSubscribers = environment.listeners.expectsEvents
-        runner.allowsRemovals = !batches.contains(where: \.onlyDeletes)
+        runner.allowsRemovals = !batches.contains(where: \.allowsOnlyPlainDeletes)
     }
 
     /// Whether this group commit repeats a batch after a conflict. Such a batch runs alone.
@@ -131,8 +131,8 @@ final class GroupCommit {
             runner.environment.cursors.isServingReadOnlyToken = !request.isWritePermitted
             let (response, hasEffect) =
                 conflicts.rejectsFirstRequest
-                ? (.reply(Conflicts.error.reply.encoded(as: request.version)), false)
-                : try source.run(isLimited: limitsReadOnlyTokens && !request.isWritePermitted) {
+                ? (.reply(Conflicts.error.reply.encoded(as: request.protocolVersion)), false)
+                : try source.run(hasTimeLimit: limitsReadOnlyTokens && !request.isWritePermitted) {
                     try runner.run(request, from: sender, in: batch)
                 }
             requestCounts[requestCounts.count - 1] += 1

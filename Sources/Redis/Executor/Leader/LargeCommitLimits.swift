@@ -23,8 +23,8 @@ package struct LargeCommitLimits: Hashable, Sendable {
     /// Returns `limits`, raised to what a large commit supports.
     func raising(_ limits: CommandLimits) -> CommandLimits {
         var raised: CommandLimits = limits
-        (raised.writtenRecords, raised.writtenBytes) = (requestRecords, requestBytes)
-        (raised.maximumReadKeys, raised.readBytes) = (requestRecords, requestBytes)
+        (raised.maximumWrittenRecords, raised.maximumWrittenBytes) = (requestRecords, requestBytes)
+        (raised.maximumReadKeys, raised.maximumReadBytes) = (requestRecords, requestBytes)
         raised.storedReplyBytes = CommandLimits.replyBytes
         return raised
     }
@@ -32,7 +32,7 @@ package struct LargeCommitLimits: Hashable, Sendable {
     /// Whether the group commit must be divided into several transactions.
     /// - Parameter limits: the limits of a single transaction.
     func requiresLargeCommit(_ records: RecordSet, beyond limits: CommandLimits) -> Bool {
-        records.writtenRecords > limits.writtenRecords || records.writtenBytes > limits.writtenBytes
+        records.writtenRecords > limits.maximumWrittenRecords || records.writtenBytes > limits.maximumWrittenBytes
             || records.touchedRecords > maximumUndividedRecords
     }
 }

@@ -39,7 +39,7 @@ final class LeaderReplica {
 
     var isComplete: Bool { incompleteSince == nil }
 
-    func noteUnknownOutcome() { incompleteSince = host.now }
+    func recordUnknownOutcome() { incompleteSince = host.now }
 
     /// Submits a barrier if one is needed.
     func tick() {
@@ -47,7 +47,7 @@ final class LeaderReplica {
         isBarrierPending = true
         host.submit(.barrier) { [self] outcome in
             isBarrierPending = false
-            if outcome == .passed, incompleteSince == since { incompleteSince = nil }
+            if outcome == .barrierPassed, incompleteSince == since { incompleteSince = nil }
         }
     }
 

@@ -47,9 +47,9 @@ final class LeaderSource: RecordSource {
     /// the worker thread.
     var budgetMilliseconds: UInt64 { !isOnEventLoop ? 100 : work > Self.maximumEventLoopWork / 2 ? 0 : 10 }
 
-    func willWork(total: Int) throws {
-        work = total
-        if isOnEventLoop, total > Self.maximumEventLoopWork { throw Interruption.needsWorker }
+    func checkMayContinue(totalWork: Int) throws {
+        work = totalWork
+        if isOnEventLoop, totalWork > Self.maximumEventLoopWork { throw Interruption.needsWorker }
     }
 
     func read(_ keys: [Key]) throws -> [Record?] {

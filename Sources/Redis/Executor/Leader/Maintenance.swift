@@ -41,8 +41,9 @@ final class Maintenance {
     }
 
     /// Records the background work that a group commit has created.
-    func noteGroupCommit(_ keyspace: Keyspace, after outcome: Outcome, isWrite: Bool) {
-        reclaimSchedule.noteTasks(of: keyspace, after: outcome, now: host.now, wallMilliseconds: host.wallMilliseconds)
+    func recordGroupCommit(_ keyspace: Keyspace, after outcome: Outcome, isWrite: Bool) {
+        reclaimSchedule.recordTasks(
+            of: keyspace, after: outcome, now: host.now, wallMilliseconds: host.wallMilliseconds)
         renewals.add(keyspace.scriptsToRenew)
         if isWrite, keyspace.records.isWritten(layout.rootKey) { restoreDetector.resetBaseline() }
     }
@@ -95,7 +96,7 @@ final class Maintenance {
             hasMore = try reclaimer.step(in: view.keyspace)
         } completion: { [self] hasSucceeded, outcome in
             if let outcome {
-                reclaimSchedule.noteTasks(
+                reclaimSchedule.recordTasks(
                     of: view.keyspace, after: outcome, now: host.now, wallMilliseconds: host.wallMilliseconds)
             }
             if outcome == .rejected(.full) { reclaimSchedule.retryWithDeletes(now: host.now) }

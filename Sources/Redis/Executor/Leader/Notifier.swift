@@ -56,10 +56,10 @@ final class Notifier {
 
     /// Records a gap. Call this if a group commit's outcome is unknown. If it has taken effect, its resent batches get
     /// their responses without running again, so their events are lost.
-    func noteUnknownOutcome() { hasGap = true }
+    func recordUnknownOutcome() { hasGap = true }
 
     /// Records that expirations were missed. Call this if keys may have expired without the store noticing.
-    func noteLostExpirations() { hasLostExpirations = true }
+    func recordLostExpirations() { hasLostExpirations = true }
 
     private func bufferExpirations(_ expired: [Expiration]) {
         for expiration in expired {
@@ -132,7 +132,8 @@ final class Notifier {
     }
 
     private func enqueue(_ expiration: Expiration, _ events: ExpiryEvents) {
-        guard listeners.expectsEvents, let event = events.event(for: expiration.key, value: expiration.value) else {
+        guard listeners.expectsEvents, let event = events.event(for: expiration.key, value: expiration.valuePrefix)
+        else {
             return
         }
         enqueue(event)

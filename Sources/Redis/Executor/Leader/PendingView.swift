@@ -39,7 +39,7 @@ final class PendingView: RecordSource {
         return nonRootWrites + [(layout.rootKey, RecordSet.Value(marker.encoded))]
     }
 
-    func willWork(total: Int) throws { try base.willWork(total: total) }
+    func checkMayContinue(totalWork: Int) throws { try base.checkMayContinue(totalWork: totalWork) }
 
     func read(_ keys: [Key]) throws -> [Record?] {
         let (rootVersion, marker): (Version, WriteSetMarker) = try loadRoot()
@@ -77,7 +77,7 @@ final class PendingView: RecordSource {
     private func loadRoot() throws -> (version: Version, marker: WriteSetMarker) {
         if let root { return root }
         guard let record = try base.read([layout.rootKey]).first ?? nil,
-            let marker = record.value.flatMap(WriteSetMarker.init(encoded:)), pending.hasRemainingSteps(marker)
+            let marker = record.value.flatMap(WriteSetMarker.init(encoded:)), pending.coversRemainingSteps(marker)
         else { throw LeaderSource.Interruption.needsWriteSet }
         root = (record.version, marker)
         return (record.version, marker)

@@ -28,7 +28,7 @@ final class PendingWrites {
     }
 
     /// Whether these are the writes of the marker's write set, and include every step that remains to be applied.
-    func hasRemainingSteps(_ marker: WriteSetMarker) -> Bool {
+    func coversRemainingSteps(_ marker: WriteSetMarker) -> Bool {
         marker.id == id && marker.steps.isEmpty == steps.isEmpty && marker.remainingSteps.allSatisfy(steps.contains)
     }
 

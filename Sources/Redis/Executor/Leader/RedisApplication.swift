@@ -72,7 +72,7 @@ package final class RedisApplication: PartitionApplication {
         for entry in executors { entry.executor.advance() }
     }
 
-    package var delaysLeadershipTransfer: Bool { executors.contains { $0.executor.delaysHandOver } }
+    package var delaysLeadershipTransfer: Bool { executors.contains { $0.executor.delaysLeadershipTransfer } }
 
     package func stop() {
         isStopped = true

@@ -52,7 +52,7 @@ struct RequestRunner {
             ? min(limit / Self.resendMemoryDivisor + Self.resendSizeFactor * request.bytes, limit) : nil
         if let reducedMemoryLimit { records.budget.limitMemory(to: reducedMemoryLimit) }
         let context = CommandContext(
-            keyspace: keyspace, environment: environment, database: request.database, version: request.version)
+            keyspace: keyspace, environment: environment, database: request.database, version: request.protocolVersion)
         context.hasWritePermission = request.isWritePermitted && batch.mode != .reads
         context.encodesReplies = true
         let publicationCountBefore: Int = keyspace.outbox.count
@@ -71,7 +71,7 @@ struct RequestRunner {
             return (reportsFlushes ? .flushed(context.scriptFlushes, response) : response, hasEffect)
         } catch let abort as CommandAbort where abort.exceedsWriteLimit && isDiskFull {
             let addsData = storesValues && !context.hasStoredOnlyForRemovals
-            failure = addsData ? .diskFull : .tooManyDeletes(limit: records.limits.writtenRecords)
+            failure = addsData ? .diskFull : .tooManyDeletes(limit: records.limits.maximumWrittenRecords)
         } catch let abort as CommandAbort {
             failure =
                 abort == reducedMemoryLimit.map(CommandAbort.tooMuchMemory) ? .suspectedOfLeaderFailure : abort.error
@@ -84,7 +84,7 @@ struct RequestRunner {
         records.rollBackRequest()
         keyspace.outbox.rollBack(to: publicationCountBefore)
         keyspace.invalidateRootCache()
-        return (.reply(failure.reply.encoded(as: request.version)), false)
+        return (.reply(failure.reply.encoded(as: request.protocolVersion)), false)
     }
 
     private var isDiskFull: Bool { keyspace.isFullDiskMode || keyspace.pendingWriteSetID != nil }
@@ -129,11 +129,11 @@ struct RequestRunner {
     private func runTransaction(_ steps: [Request.Step], _ watches: [Request.Watch], _ context: CommandContext) throws
         -> Response
     {
-        let (database, version) = (context.database, context.version)
+        let (database, protocolVersion) = (context.database, context.version)
         for watch in watches {
             let key = try keyspace.storedKey(watch.key, in: watch.database)
             guard try keyspace.records.version(of: key) == watch.version, !keyspace.records.isWritten(key) else {
-                return .reply(Reply.nullArray.encoded(as: version))
+                return .reply(Reply.nullArray.encoded(as: protocolVersion))
             }
         }
         context.isStandalone = false

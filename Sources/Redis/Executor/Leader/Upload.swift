@@ -23,10 +23,10 @@ struct Upload {
         if part.index == 0 {
             // A listener sends reads and writes on separate lanes. A new upload replaces the same lane's previous
             // upload, which the lane has abandoned. A write also replaces a read, because reads must not block writes.
-            if let source, source.isRead == part.isRead ? source.sender != sender : part.isRead {
+            if let source, source.isRead == part.isReadBatch ? source.sender != sender : part.isReadBatch {
                 return .rejected(.overloaded)
             }
-            (source, parts) = ((sender, part.isRead, part.uploadID), [])
+            (source, parts) = ((sender, part.isReadBatch, part.uploadID), [])
         }
         guard source?.sender == sender, source?.id == part.uploadID, part.index == parts.count else {
             return .rejected(.timeout)

@@ -94,9 +94,9 @@ struct WaitList {
     }
 
     /// Records when the target's key expires, if the target has waiters.
-    /// - Parameter wall: the key's expiry time; 0 for never.
-    mutating func noteExpiry(of target: Target, at wall: UInt64) {
-        streamExpiryTimes[target] = wall == 0 || queues[target] == nil ? nil : wall
+    /// - Parameter expiresAt: the key's expiry time; 0 for never.
+    mutating func recordExpiry(of target: Target, at expiresAt: UInt64) {
+        streamExpiryTimes[target] = expiresAt == 0 || queues[target] == nil ? nil : expiresAt
     }
 
     /// Returns the consumer group queues whose stream has expired. The waiters in these queues must get an error, and

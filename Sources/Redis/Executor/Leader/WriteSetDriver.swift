@@ -77,7 +77,7 @@ final class WriteSetDriver {
         case .needsRootRead, .verifyingCorruption, .stalled: return try prepareFromRoot(source, wall: wall)
         case .applying(let marker, let version): return stepTransaction(marker, version, wall: wall)
         case .rejected(let marker):
-            if pendingWrites?.hasRemainingSteps(marker) != true { pendingWrites = PendingWrites(marker, writeSet) }
+            if pendingWrites?.coversRemainingSteps(marker) != true { pendingWrites = PendingWrites(marker, writeSet) }
             state = .stalled
             return nil
         }
@@ -85,7 +85,7 @@ final class WriteSetDriver {
 
     /// Counts a backend flush as progress. A slow backend can take longer than `progressTimeout` to free capacity for
     /// the next transaction.
-    func noteFlush(now: UInt64) { lastProgressAt = now }
+    func recordFlush(now: UInt64) { lastProgressAt = now }
 
     /// Advances the state with the outcome of the transaction that `prepare` returned.
     /// - Parameter result: `nil` if there was no transaction.
@@ -140,7 +140,7 @@ final class WriteSetDriver {
             reset()
             return nil
         }
-        if !marker.steps.isEmpty, writeSet?.hasRemainingSteps(marker) != true {
+        if !marker.steps.isEmpty, writeSet?.coversRemainingSteps(marker) != true {
             (state, writeSet, pendingWrites) = (.verifyingCorruption(root: root.version), nil, nil)
             do {
                 writeSet = try WriteSet(marker, in: layout, from: source)
@@ -164,9 +164,9 @@ final class WriteSetDriver {
         }
         var advancedMarker: WriteSetMarker = marker
         advancedMarker.markApplied(step)
-        let parts: [WriteSet.Write] = writeSet.partKeys(of: step).map { ($0, nil) }
+        let partDeletions: [WriteSet.Write] = writeSet.partKeys(of: step).map { ($0, nil) }
         let applied: [WriteSet.Write] = Array(writes(of: step, marker, wall: wall))
-        return Transaction(tests: tests, writes: [advancedMarker.rootWrite(in: layout)] + applied + parts)
+        return Transaction(tests: tests, writes: [advancedMarker.rootWrite(in: layout)] + applied + partDeletions)
     }
 
     /// Chooses the step to apply. While stalled, it prefers a step whose values have all been deleted since the write

@@ -10,12 +10,12 @@ extension Bytes {
 
     fileprivate mutating func append(optional bytes: Bytes?) {
         append(flag: bytes != nil)
-        if let bytes { appendSized(bytes) }
+        if let bytes { appendLengthPrefixed(bytes) }
     }
 
     fileprivate mutating func append(list: [Bytes]) {
         appendCount(list.count)
-        for item in list { appendSized(item) }
+        for item in list { appendLengthPrefixed(item) }
     }
 
     fileprivate mutating func append(version: Version?) {
@@ -26,15 +26,15 @@ extension Bytes {
         appendVarint(version.sequence)
     }
 
-    fileprivate mutating func append(end: EndedLeadership?) {
-        append(version: end.map { Version(ballot: $0.ballot, sequence: $0.epoch) })
+    fileprivate mutating func append(leadershipEnd: EndedLeadership?) {
+        append(version: leadershipEnd.map { Version(ballot: $0.ballot, sequence: $0.epoch) })
     }
 }
 
 extension ByteReader {
     fileprivate mutating func flag() throws -> Bool { try byte() != 0 }
-    fileprivate mutating func optionalBytes() throws -> Bytes? { try flag() ? sized() : nil }
-    fileprivate mutating func arguments() throws -> [Bytes] { try list { try $0.sized() } }
+    fileprivate mutating func optionalBytes() throws -> Bytes? { try flag() ? lengthPrefixed() : nil }
+    fileprivate mutating func arguments() throws -> [Bytes] { try list { try $0.lengthPrefixed() } }
 
     fileprivate mutating func version() throws -> Version? {
         guard try flag() else { return nil }
@@ -67,7 +67,7 @@ extension ByteReader {
 extension Request {
     fileprivate func write(to bytes: inout Bytes) {
         bytes.append(UInt8(database))
-        bytes.append(version.rawValue)
+        bytes.append(protocolVersion.rawValue)
         bytes.append(flag: isWritePermitted)
         bytes.append(optional: resumePosition)
         bytes.append(flag: waiter != nil)
@@ -79,7 +79,7 @@ extension Request {
         switch body {
         case .responded(let reply):
             bytes.append(0)
-            bytes.appendSized(reply)
+            bytes.appendLengthPrefixed(reply)
         case .call(let call):
             bytes.append(1)
             bytes.append(list: call.arguments)
@@ -93,7 +93,7 @@ extension Request {
             bytes.append(4)
             bytes.appendCount(changes.count)
             for (topic, clients) in changes {
-                bytes.appendSized(topic.name)
+                bytes.appendLengthPrefixed(topic.name)
                 bytes.append(flag: topic.isPattern)
                 bytes.appendCount(clients)
             }
@@ -109,13 +109,13 @@ extension Request {
                 bytes.append(list: call.arguments)
             case .responded(let reply):
                 bytes.append(flag: false)
-                bytes.appendSized(reply)
+                bytes.appendLengthPrefixed(reply)
             }
         }
         bytes.appendCount(watches.count)
         for watch in watches {
             bytes.append(UInt8(watch.database))
-            bytes.appendSized(watch.key)
+            bytes.appendLengthPrefixed(watch.key)
             bytes.append(version: watch.version)
         }
     }
@@ -123,27 +123,29 @@ extension Request {
     fileprivate init(from reader: inout ByteReader) throws {
         let database = try reader.database()
         guard let version = ProtocolVersion(rawValue: try reader.byte()) else { throw MalformedBytes() }
-        self.init(.responded([]), database: database, version: version, isWritePermitted: try reader.flag())
+        self.init(.responded([]), database: database, protocolVersion: version, isWritePermitted: try reader.flag())
         resumePosition = try reader.optionalBytes()
         if try reader.flag() {
             let (id, ticket) = (try reader.varint(), try reader.varint())
             waiter = Waiter(id: id, ticket: ticket == 0 ? nil : ticket, isFinalAttempt: try reader.flag())
         }
         switch try reader.byte() {
-        case 0: body = .responded(try reader.sized())
+        case 0: body = .responded(try reader.lengthPrefixed())
         case 1:
             switch try reader.step(version) {
             case .call(let call): body = .call(call)
             case .responded(let error): body = .responded(error)
             }
         case 2:
-            let steps = try reader.list { try $0.flag() ? $0.step(version) : .responded($0.sized()) }
-            let watches = try reader.list { try Watch(database: $0.database(), key: $0.sized(), version: $0.version()) }
+            let steps = try reader.list { try $0.flag() ? $0.step(version) : .responded($0.lengthPrefixed()) }
+            let watches = try reader.list {
+                try Watch(database: $0.database(), key: $0.lengthPrefixed(), version: $0.version())
+            }
             body = .transaction(steps, watches: watches)
         case 3: body = .watch(try reader.arguments())
         case 4:
             body = .subscribe(
-                try reader.list { try (Topic($0.sized(), isPattern: $0.flag()), min($0.count(), 1 << 20)) })
+                try reader.list { try (Topic($0.lengthPrefixed(), isPattern: $0.flag()), min($0.count(), 1 << 20)) })
         default: throw MalformedBytes()
         }
     }
@@ -152,7 +154,7 @@ extension Request {
 extension ListenerMessage {
     var encoded: Bytes {
         var bytes = Bytes()
-        bytes.appendSized(Array(database.utf8))
+        bytes.appendLengthPrefixed(Array(database.utf8))
         bytes.appendFixed(sender)
         bytes.appendCount(cancelledWaiters.count)
         for id in cancelledWaiters { bytes.appendVarint(id) }
@@ -172,25 +174,25 @@ extension ListenerMessage {
             bytes.append(1)
             bytes.appendFixed(poll.session)
             bytes.appendVarint(poll.receivedEventCount)
-            bytes.appendSized(Array(poll.address.utf8))
+            bytes.appendLengthPrefixed(Array(poll.address.utf8))
             // Earlier releases ignore this trailing field.
-            if poll.resumesAfter != nil { bytes.append(end: poll.resumesAfter) }
+            if poll.resumesAfter != nil { bytes.append(leadershipEnd: poll.resumesAfter) }
         case .probe:
             bytes.append(2)
         case .part(let part):
             bytes.append(3)
             bytes.appendVarint(part.uploadID)
-            bytes.append(flag: part.isRead)
+            bytes.append(flag: part.isReadBatch)
             bytes.appendCount(part.index)
             bytes.append(flag: part.isLast)
-            bytes.appendSized(part.bytes)
+            bytes.appendLengthPrefixed(part.bytes)
         }
         return bytes
     }
 
     init(decoding bytes: Bytes) throws {
         var reader = ByteReader(bytes)
-        database = try reader.sized().text
+        database = try reader.lengthPrefixed().text
         sender = try reader.fixed()
         cancelledWaiters = try reader.list { try $0.varint() }
         switch try reader.byte() {
@@ -206,14 +208,14 @@ extension ListenerMessage {
             body = .batch(batch)
         case 1:
             var poll = try Poll(
-                session: reader.fixed(), receivedEventCount: reader.varint(), address: reader.sized().text)
+                session: reader.fixed(), receivedEventCount: reader.varint(), address: reader.lengthPrefixed().text)
             if reader.remaining > 0 { poll.resumesAfter = try reader.leadershipEnd() }
             body = .poll(poll)
         case 2: body = .probe
         case 3:
             let part: MessagePart = try MessagePart(
-                uploadID: reader.varint(), isRead: reader.flag(), index: reader.count(), isLast: reader.flag(),
-                bytes: reader.sized())
+                uploadID: reader.varint(), isReadBatch: reader.flag(), index: reader.count(), isLast: reader.flag(),
+                bytes: reader.lengthPrefixed())
             guard part.index < MessagePart.maximumCount, part.bytes.count <= MessagePart.maximumBytes else {
                 throw MalformedBytes()
             }
@@ -228,10 +230,10 @@ extension Response {
         switch self {
         case .reply(let reply):
             bytes.append(0)
-            bytes.appendSized(reply)
+            bytes.appendLengthPrefixed(reply)
         case .selected(let reply, let database):
             bytes.append(1)
-            bytes.appendSized(reply)
+            bytes.appendLengthPrefixed(reply)
             bytes.append(UInt8(database))
         case .versions(let versions):
             bytes.append(2)
@@ -262,8 +264,8 @@ extension Response {
 
     private init(from reader: inout ByteReader, isNested: Bool = false) throws {
         switch try reader.byte() {
-        case 0: self = .reply(try reader.sized())
-        case 1: self = try .selected(reader.sized(), database: reader.database())
+        case 0: self = .reply(try reader.lengthPrefixed())
+        case 1: self = try .selected(reader.lengthPrefixed(), database: reader.database())
         case 2: self = .versions(try reader.list { try $0.version() })
         case 3:
             self = try .partial(count: reader.count(), elements: reader.optionalBytes(), next: reader.optionalBytes())
@@ -291,19 +293,19 @@ extension PollReply {
                 bytes.appendVarint(waiter)
             case .message(let channel, let message):
                 bytes.append(flag: true)
-                bytes.appendSized(channel)
-                bytes.appendSized(message)
+                bytes.appendLengthPrefixed(channel)
+                bytes.appendLengthPrefixed(message)
             }
         }
         bytes.appendCount(listeners.count)
         for listener in listeners {
-            bytes.appendSized(Array(listener.address.utf8))
+            bytes.appendLengthPrefixed(Array(listener.address.utf8))
             bytes.append(flag: listener.isOnLeaderNode)
         }
         // Earlier releases ignore these trailing fields.
         if isResumed || leadershipEnd != nil {
             bytes.append(flag: isResumed)
-            bytes.append(end: leadershipEnd)
+            bytes.append(leadershipEnd: leadershipEnd)
         }
         return bytes
     }
@@ -313,9 +315,11 @@ extension PollReply {
         session = try reader.fixed()
         offset = UInt64(try reader.count())
         events = try reader.list {
-            try $0.flag() ? .message(channel: $0.sized(), $0.sized()) : .wake(waiter: $0.varint())
+            try $0.flag() ? .message(channel: $0.lengthPrefixed(), $0.lengthPrefixed()) : .wake(waiter: $0.varint())
         }
-        listeners = try reader.list { try ListenerAddress(address: $0.sized().text, isOnLeaderNode: $0.flag()) }
+        listeners = try reader.list {
+            try ListenerAddress(address: $0.lengthPrefixed().text, isOnLeaderNode: $0.flag())
+        }
         if reader.remaining > 0 {
             isResumed = try reader.flag()
             leadershipEnd = try reader.leadershipEnd()

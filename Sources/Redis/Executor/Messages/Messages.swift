@@ -55,7 +55,8 @@ struct MessagePart: Sendable {
 
     /// The upload's ID, which increases with each message that the sender splits into parts.
     var uploadID: UInt64
-    var isRead: Bool
+    /// Whether the message is a batch in the mode `reads`.
+    var isReadBatch: Bool
     var index: Int
     var isLast: Bool
     var bytes: Bytes

@@ -66,7 +66,7 @@ package struct Request: Sendable {
 
     package var body: Body
     package var database: Int
-    package var version: ProtocolVersion
+    package var protocolVersion: ProtocolVersion
     /// Whether the client's token permits writes.
     package var isWritePermitted: Bool
     /// Whether the client has turned its replies off. Only the listener uses this flag.
@@ -77,10 +77,12 @@ package struct Request: Sendable {
     /// Where an incremental command continues: the `next` value of its previous `Response.partial`.
     var resumePosition: Bytes?
 
-    package init(_ body: Body, database: Int = 0, version: ProtocolVersion = .resp2, isWritePermitted: Bool = true) {
+    package init(
+        _ body: Body, database: Int = 0, protocolVersion: ProtocolVersion = .resp2, isWritePermitted: Bool = true
+    ) {
         self.body = body
         self.database = database
-        self.version = version
+        self.protocolVersion = protocolVersion
         self.isWritePermitted = isWritePermitted
     }
 

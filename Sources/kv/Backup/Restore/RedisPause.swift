@@ -15,7 +15,7 @@ struct RedisPause: Sendable {
             let root: Entry? = try await target.store.get(key.description)
             if root?.value == marker { return }
             replaced = root.map { ImportEntry(key: key, value: $0.value, expiresAt: $0.expiresAt ?? 0) }
-            try await Self.retryingConflicts {
+            try await Self.markingConflictsTransient {
                 try await target.store.put(key.description, marker, root.map { .ifVersion($0.version) } ?? .ifAbsent)
             }
         }
@@ -32,7 +32,7 @@ struct RedisPause: Sendable {
             guard let current, current.value == marker else {
                 return mayHaveRemovedMarker && current.flatMap { RedisRecord.job(inRoot: $0.value) } == nil
             }
-            try await Self.retryingConflicts {
+            try await Self.markingConflictsTransient {
                 do throws(StoreError) {
                     guard let root else {
                         return try await target.store.delete(key.description, ifVersion: current.version)
@@ -47,7 +47,7 @@ struct RedisPause: Sendable {
         }
     }
 
-    private static func retryingConflicts(_ write: () async throws -> Void) async throws {
+    private static func markingConflictsTransient(_ write: () async throws -> Void) async throws {
         do { try await write() } catch let error as StoreError where error.kind == .conflict {
             throw CommandFailure(.preconditionFailed, "another client keeps changing it", isTransient: true)
         }

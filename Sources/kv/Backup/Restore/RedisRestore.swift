@@ -15,14 +15,14 @@ final class RedisRestore {
     private var databases: [String: SnapshotSurvey.Database]
     private(set) var pausedDatabases: Set<String> = []
 
-    /// - Parameter snapshot: a number that identifies the snapshot, so that a repeated restore recognizes the pause
+    /// - Parameter snapshotID: a number that identifies the snapshot, so that a repeated restore recognizes the pause
     ///   markers of its interrupted earlier run.
-    init(_ target: RestoreTarget, _ survey: SnapshotSurvey, mode: RestoreMode, snapshot: UInt64) {
+    init(_ target: RestoreTarget, _ survey: SnapshotSurvey, mode: RestoreMode, snapshotID: UInt64) {
         self.target = target
         self.survey = survey
         self.mode = mode
         databases = survey.databases
-        restoreID = snapshot << 1 | (mode == .replace ? 1 : 0)
+        restoreID = snapshotID << 1 | (mode == .replace ? 1 : 0)
         pause = RedisPause(target: target, marker: RedisRecord.marker(job: restoreID, run: .random(in: 0...UInt64.max)))
     }
 
@@ -87,7 +87,7 @@ final class RedisRestore {
                     name, "replacing it needs cluster level \(RestoreTarget.fullRestoreLevel)",
                     "Upgrade all nodes and run `kv upgrade finish`")
             }
-            if let size = database.largestStructure, let reason = try await target.rejectionReason(of: size) {
+            if let size = database.largestStructureRecord, let reason = try await target.rejectionReason(of: size) {
                 throw Self.restoreError(
                     name,
                     "the cluster rejects a part of a collection, \(ImportReport.quoted(size.key.bytes)): \(reason)",

@@ -45,7 +45,7 @@ final class Restore {
     func preview() async throws -> CommandFailure? {
         try source.makeRewindable()
         try await readSnapshot()
-        let (table, different, _) = try await comparison.plan()
+        let (table, differingKeys, _) = try await comparison.plan()
         try await redis?.checkRestorable()
         let created: String = Date(timeIntervalSince1970: Double(source.head.createdAt) / 1_000).ISO8601Format()
         let keys: String =
@@ -60,10 +60,10 @@ final class Restore {
                 "the cluster would reject \(ImportReport.quoted(size.key.bytes)), the largest key: \(reason)")
         }
         guard problems.isEmpty else { return CommandFailure(.error, problems.joined(separator: "\n")) }
-        guard mode == .keep, different.count > 0, !survey.expectsNewerWrites(mode) else { return nil }
+        guard mode == .keep, differingKeys.count > 0, !survey.expectsNewerWrites(mode) else { return nil }
         return CommandFailure(
             .preconditionFailed,
-            "the restore would skip \(counted(different.count, "existing key")) and can leave parts of transactions; "
+            "the restore would skip \(counted(differingKeys.count, "existing key")) and can leave parts of transactions; "
                 + "use --overwrite or --replace")
     }
 
@@ -120,7 +120,7 @@ final class Restore {
             if !hasDeleted { try await deleteAndPause(extraKeys) }
             hasDeleted = true
         }
-        try await floor.raise(above: survey.highestBallotCounter, freeSpace: extraKeys.isEmpty ? nil : delete)
+        try await floor.raise(above: survey.highestBallotCounter, freeUpSpace: extraKeys.isEmpty ? nil : delete)
         try await delete()
         if source.canRewind {
             try source.rewind()
@@ -159,8 +159,10 @@ final class Restore {
     private func readSnapshot() async throws {
         try survey.read(source)
         redis = RedisRestore(
-            target, survey, mode: mode, snapshot: source.head.createdAt &+ (source.trailer?.content ?? 0))
-        if source.head.isPointInTime != true, survey.databases.values.contains(where: { $0.largestStructure != nil }) {
+            target, survey, mode: mode, snapshotID: source.head.createdAt &+ (source.trailer?.content ?? 0))
+        if source.head.isPointInTime != true,
+            survey.databases.values.contains(where: { $0.largestStructureRecord != nil })
+        {
             Output.note("warning: the snapshot is not point-in-time, so large Redis collections in it can be corrupt")
         }
         skippedDatabases = survey.incompleteDatabases.sorted().map {

@@ -37,7 +37,7 @@ struct RestoreFloor {
         self.auditQuery = auditQuery.compactMap { name, value in value.map { "&\(name)=\($0.percentEncoded)" } }
             .joined()
         self.target = target
-        support = target.support
+        support = target.backupSupport
         self.originalClusterCounter = originalClusterCounter
         guard support?.mayRaiseVersions != true else { return }
         let message =
@@ -50,17 +50,17 @@ struct RestoreFloor {
     }
 
     /// Raises the versions above the ballot counter `highest`. If the disks are full, it retries for a limited time.
-    /// - Parameter freeSpace: called at most once, if the disks are too full for the elections that raise versions.
-    mutating func raise(above highest: UInt64, freeSpace: (() async throws -> Void)? = nil) async throws {
-        var deadline: ContinuousClock.Instant? = freeSpace == nil ? .now + WritePurpose.freeSpaceTimeout : nil
+    /// - Parameter freeUpSpace: called at most once, if the disks are too full for the elections that raise versions.
+    mutating func raise(above highest: UInt64, freeUpSpace: (() async throws -> Void)? = nil) async throws {
+        var deadline: ContinuousClock.Instant? = freeUpSpace == nil ? .now + WritePurpose.freeSpaceTimeout : nil
         while true {
             do { return try await raiseAllPartitions(above: highest) } catch let failure as CommandFailure
                 where failure.isDiskFull
             {
                 guard .now < deadline ?? .now + WritePurpose.freeSpaceTimeout else { throw failure }
-                if deadline == nil, let freeSpace {
+                if deadline == nil, let freeUpSpace {
                     await recordStart()
-                    try await freeSpace()
+                    try await freeUpSpace()
                 }
                 deadline = deadline ?? .now + WritePurpose.freeSpaceTimeout
             }
@@ -79,7 +79,7 @@ struct RestoreFloor {
         guard newFloor > currentFloor else { return }
         // Raise partition 0 first. Snapshot headers record the counter of partition 0, so that counter must not be
         // lower than the other partitions' counters after an interrupted restore.
-        try await Self.raise(0, to: newFloor, target, scope: auditQuery)
+        try await Self.raise(0, to: newFloor, target, auditQuery: auditQuery)
         isStartRecorded = true
         try await withThrowingTaskGroup(of: Void.self) { [target] group in
             for partition in 1..<partitions {
@@ -96,27 +96,27 @@ struct RestoreFloor {
     private mutating func recordStart() async {
         guard !isStartRecorded else { return }
         isStartRecorded = true
-        _ = try? await Self.post("/restore/floor?partition=0&counter=1", target.client, scope: auditQuery)
+        _ = try? await Self.post("/restore/floor?partition=0&counter=1", target.client, auditQuery: auditQuery)
     }
 
-    /// Sends the request, and repeats it without the query parameters in `scope` if it is rejected. Releases before
-    /// 0.5.0 reject these parameters, and record the repeated request as a restore of all keys.
-    private static func post(_ path: String, _ client: CommandClient, scope: String) async throws(CommandFailure)
+    /// Sends the request, and repeats it without the query parameters in `auditQuery` if it is rejected. Releases
+    /// before 0.5.0 reject these parameters, and record the repeated request as a restore of all keys.
+    private static func post(_ path: String, _ client: CommandClient, auditQuery: String) async throws(CommandFailure)
         -> ServerResponse
     {
-        do { return try await client.request(.post, path + scope) } catch {
-            guard error.httpStatus == 400, !scope.isEmpty else { throw error }
+        do { return try await client.request(.post, path + auditQuery) } catch {
+            guard error.httpStatus == 400, !auditQuery.isEmpty else { throw error }
             return try await client.request(.post, path)
         }
     }
 
     /// Raises one partition's versions, and concurrently probes for a full disk. Without the probe, a request on a full
     /// disk would fail only after every node had tried it, and would not report the cause.
-    private static func raise(_ partition: Int, to counter: UInt64, _ target: RestoreTarget, scope: String = "")
+    private static func raise(_ partition: Int, to counter: UInt64, _ target: RestoreTarget, auditQuery: String = "")
         async throws
     {
         try await withThrowingTaskGroup(of: Void.self) { group in
-            group.addTask { try await requestFloor(partition, counter, target.client, scope: scope) }
+            group.addTask { try await requestFloor(partition, counter, target.client, auditQuery: auditQuery) }
             group.addTask {
                 while true {
                     try await Task.sleep(for: .seconds(1))
@@ -130,14 +130,14 @@ struct RestoreFloor {
     }
 
     /// Sends the request with retries. It is idempotent, so an unknown outcome can be retried too.
-    private static func requestFloor(_ partition: Int, _ counter: UInt64, _ client: CommandClient, scope: String)
+    private static func requestFloor(_ partition: Int, _ counter: UInt64, _ client: CommandClient, auditQuery: String)
         async throws
     {
         try await Retry(for: .seconds(60)).run {
             "cannot raise the cluster's versions: \($0). Run the same command again to resume"
         } _: {
             let response: ServerResponse = try await post(
-                "/restore/floor?partition=\(partition)&counter=\(counter)", client, scope: scope)
+                "/restore/floor?partition=\(partition)&counter=\(counter)", client, auditQuery: auditQuery)
             // A success status from a proxy or login page must not be mistaken for a confirmation.
             _ = try client.decode(Confirmation.self, from: response)
         }

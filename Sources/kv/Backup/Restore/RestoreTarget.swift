@@ -37,7 +37,7 @@ struct RestoreTarget: Sendable {
     let store: StoreClient
     let clusterName: String
     /// The cluster's backup capabilities; `nil` below cluster version 8.
-    let support: BackupSupport?
+    let backupSupport: BackupSupport?
     let temporaryDirectory: String
     let options: TargetOptions
 
@@ -48,22 +48,22 @@ struct RestoreTarget: Sendable {
         // Send one request without retries first, so that a wrong address does not look like a temporarily busy
         // cluster.
         clusterName = try await client.fetchDocument("/health", as: ClusterNameDocument.self).cluster
-        support = try await BackupSupport.fetch(from: client)
+        backupSupport = try await BackupSupport.fetch(from: client)
         store = try await client.makeStoreClient()
     }
 
-    var hasFullRestoreLevel: Bool { support?.level ?? 0 >= Self.fullRestoreLevel }
+    var hasFullRestoreLevel: Bool { backupSupport?.level ?? 0 >= Self.fullRestoreLevel }
 
     /// Visits the keys with a prefix. Uses the binary backup pages, because JSON can make a value six times as long.
     func scan(_ prefix: [UInt8], _ visit: (StoredEntry) -> Void) async throws {
         let text = String(decoding: prefix, as: UTF8.self)
         let retry = Retry(for: .seconds(60))
         do {
-            guard let support else { return try await scanByListing(text, retry, visit) }
+            guard let backupSupport else { return try await scanByListing(text, retry, visit) }
             let download = PartitionDownload(
                 client: client, target: options, prefix: text.isEmpty ? nil : text,
                 temporaryDirectory: temporaryDirectory, retry: retry, reportsRestarts: false)
-            for partition in 0..<support.partitions {
+            for partition in 0..<backupSupport.partitions {
                 let pages: PageSpool = try await download.fetch(partition) { _ in }.pages
                 try pages.replay { page in
                     let now: UInt64 = WallClock.milliseconds()
@@ -83,7 +83,7 @@ struct RestoreTarget: Sendable {
     private func scanByListing(_ prefix: String, _ retry: Retry, _ visit: (StoredEntry) -> Void) async throws {
         var cursor: String?
         repeat {
-            let path: String = options.query(
+            let path: String = options.pathWithQuery(
                 "/keys",
                 [("prefix", prefix), ("limit", String(List.keysPerPage)), ("cursor", cursor), ("values", "true")])
             let page: KeysDocument = try await SaveSnapshot.fetchCompletePage(retry) {
@@ -146,7 +146,7 @@ struct RestoreTarget: Sendable {
     /// reason.
     func diskFullError(in partition: Int) async -> CommandFailure? {
         let keys = (0..<1_000_000).lazy.map { Key(unchecked: Array("\($0)".utf8)) }
-        guard let count = support?.partitions,
+        guard let count = backupSupport?.partitions,
             let key = keys.first(where: { $0.partition(of: count).rawValue == partition })
         else { return nil }
         do throws(StoreError) {

@@ -23,6 +23,7 @@ struct SnapshotIndex {
     /// A key that expires within this time may already be gone, because the cluster's clock can be ahead.
     private static let clockToleranceMilliseconds: UInt64 = 60_000
 
+    /// Whether to compare expiry times, instead of only whether a key expires at all.
     private let isExpiryExact: Bool
     private var itemsByKeyHash: [Int: Item] = [:]
     private var currentScan: UInt32 = 0

@@ -17,7 +17,7 @@ final class SnapshotSurvey {
         /// Whether the database has a record that needs the cluster version `RestoreTarget.fullRestoreLevel`.
         var needsFullRestoreLevel: Bool = false
         /// The database's largest record with the role `RedisRecord.Role.structure`.
-        var largestStructure: ValueSize?
+        var largestStructureRecord: ValueSize?
 
         mutating func add(_ record: RedisRecord) {
             isCertainlyRedis = isCertainlyRedis || record.isCertainlyRedis
@@ -112,8 +112,8 @@ final class SnapshotSurvey {
                 database.needsFullRestoreLevel = true
             }
             if record.role == .root { database.root = entry }
-            if record.role == .structure, size.length > database.largestStructure?.length ?? -1 {
-                database.largestStructure = size
+            if record.role == .structure, size.length > database.largestStructureRecord?.length ?? -1 {
+                database.largestStructureRecord = size
             }
             databases[record.database] = database
             if record.role == .deduplication { return }

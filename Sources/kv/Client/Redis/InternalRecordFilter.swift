@@ -21,13 +21,13 @@ struct InternalRecordFilter: Sendable {
 
     static func isInternalRecord(_ key: String, value: [UInt8]?) -> Bool {
         guard let name = RedisRecordName(key) else { return false }
-        return name.section == .root ? RedisRecordValue.hasEnvelope(value ?? []) : name.hasGeneratedIDs
+        return name.section == .root ? RedisRecordValue.hasEnvelope(value ?? []) : name.isUnmistakablyInternal
     }
 
     /// Advances a cursor past the section of internal records that it points into, because a section may have millions
     /// of records.
     static func skippingInternalRecords(_ cursor: String) -> String {
-        guard let name = KeyReader.key(of: cursor).flatMap({ RedisRecordName($0) }), name.hasGeneratedIDs,
+        guard let name = KeyReader.key(of: cursor).flatMap({ RedisRecordName($0) }), name.isUnmistakablyInternal,
             let section = name.section
         else { return cursor }
         // Generated names start with a hexadecimal digit, so "g" sorts after all of them.

@@ -54,7 +54,9 @@ struct PrefixDeletion {
 
     private mutating func deleteLargeCollections(of database: String) async throws {
         do {
-            guard try await ignoringNoQuorum({ try await databases.hasPages(database) }) == true else { return }
+            guard try await ignoringNoQuorum({ try await databases.hasCollectionPages(database) }) == true else {
+                return
+            }
         } catch let failure as CommandFailure where failure.httpStatus == 403 {
             // The token has no permission to list the collections' pages, so large collections can be found only by
             // scanning the keys' values, as the code below does.
@@ -80,7 +82,7 @@ struct PrefixDeletion {
     /// Throws if a large collection or a page remains. A collection that was written during the delete may have lost
     /// its pages or its head record.
     private func requireNoCollections(in database: String) async throws {
-        var hasLeftovers: Bool = try await databases.hasPages(database)
+        var hasLeftovers: Bool = try await databases.hasCollectionPages(database)
         try await databases.forEachLargeCollection(database, after: RedisDatabases.endOfInternalRecords(database)) {
             _ in
             hasLeftovers = true

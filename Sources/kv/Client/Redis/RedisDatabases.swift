@@ -17,7 +17,7 @@ struct RedisDatabases: Sendable {
         var isFound: Bool = false
         try await reader.scan(database + "!", limit: 100) { page in
             for name in page.keys.compactMap({ RedisRecordName($0.key) }) where !isFound {
-                isFound = name.section == .root ? try await root(of: database) != nil : name.hasGeneratedIDs
+                isFound = name.section == .root ? try await root(of: database) != nil : name.isUnmistakablyInternal
             }
             return !isFound
         }
@@ -29,10 +29,10 @@ struct RedisDatabases: Sendable {
         return value.flatMap { RedisRecordValue.hasEnvelope($0) ? $0 : nil }
     }
 
-    func hasPages(_ database: String) async throws -> Bool {
+    func hasCollectionPages(_ database: String) async throws -> Bool {
         var isFound: Bool = false
         try await reader.scan(database + RedisRecordName.Section.pages.rawValue, limit: 100) { page in
-            isFound = page.keys.contains { RedisRecordName($0.key)?.hasGeneratedIDs == true }
+            isFound = page.keys.contains { RedisRecordName($0.key)?.isUnmistakablyInternal == true }
             return !isFound
         }
         return isFound
@@ -61,7 +61,7 @@ struct RedisDatabases: Sendable {
         async throws
     {
         try await reader.scan(prefix, after: start, [("preview", String(Self.previewBytes))]) { page in
-            for entry in page.keys where RedisRecordName(entry.key)?.space != nil {
+            for entry in page.keys where RedisRecordName(entry.key)?.spacePrefix != nil {
                 guard var value = entry.bytes, RedisRecordValue.hasEnvelope(value) else { continue }
                 // A "#" can mark a truncated key. The value of such a key starts with the full key, so the preview may
                 // be too short.

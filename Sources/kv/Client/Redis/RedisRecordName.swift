@@ -48,7 +48,7 @@ struct RedisRecordName: Hashable, Sendable {
 
     /// Whether the name has the hexadecimal IDs of an internal record, which no application would choose for its own
     /// keys.
-    var hasGeneratedIDs: Bool {
+    var isUnmistakablyInternal: Bool {
         let lengths: [ClosedRange<Int>] =
             switch section {
             case .deduplication: [9...16, 1...4]
@@ -67,7 +67,7 @@ struct RedisRecordName: Hashable, Sendable {
     /// The tree ID and page number, if this is the key of a page record, which holds part of a large collection's
     /// B-tree.
     var page: (tree: UInt64, number: Int)? {
-        guard section == .pages, hasGeneratedIDs else { return nil }
+        guard section == .pages, isUnmistakablyInternal else { return nil }
         let texts: [String] = idFields.map { String(decoding: $0, as: UTF8.self) }
         guard let tree = UInt64(texts[0], radix: 16), let number = Int(texts[1], radix: 16) else { return nil }
         return (tree, number)
@@ -75,7 +75,7 @@ struct RedisRecordName: Hashable, Sendable {
 
     /// The prefix `{NAME}SPACE/`, if the name has the form of a Redis key. A *space* holds the keys of one numbered
     /// database, as chosen with SELECT.
-    var space: String? {
+    var spacePrefix: String? {
         let digits: ArraySlice<UInt8> = afterHashTag.prefix(while: Self.isHexadecimal)
         guard afterHashTag.dropFirst(digits.count).first == UInt8(ascii: "/") else { return nil }
         let text: String = String(decoding: digits, as: UTF8.self)
@@ -90,7 +90,7 @@ struct RedisRecordName: Hashable, Sendable {
 
     /// Whether the name, used as a prefix, can match Redis keys but no internal records.
     var selectsRedisKeys: Bool {
-        space != nil || 1...16 ~= afterHashTag.count && afterHashTag.allSatisfy(Self.isHexadecimal)
+        spacePrefix != nil || 1...16 ~= afterHashTag.count && afterHashTag.allSatisfy(Self.isHexadecimal)
     }
 
     private var idFields: [ArraySlice<UInt8>] {

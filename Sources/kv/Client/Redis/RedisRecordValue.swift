@@ -31,7 +31,7 @@ enum RedisRecordValue {
     /// Whether Redis clients can see the key, given its database's root record.
     static func isVisible(_ name: RedisRecordName, root: [UInt8]?) -> Bool {
         layout(name).flatMap { StoredLinks.databasePrefixes(root: root, in: $0) }?.contains(
-            Array((name.space ?? "").utf8))
+            Array((name.spacePrefix ?? "").utf8))
             == true
     }
 

@@ -18,7 +18,7 @@ struct RedisWriteGuard: Sendable {
 
     func rejectInternalRecord(_ key: String) async throws {
         guard let name = RedisRecordName(key), name.section != nil else { return }
-        guard !name.hasGeneratedIDs, try await !RedisDatabases(reader: reader).exists(name.database) else {
+        guard !name.isUnmistakablyInternal, try await !RedisDatabases(reader: reader).exists(name.database) else {
             throw Self.internalRecordsError(key, of: name.database)
         }
     }
@@ -30,7 +30,7 @@ struct RedisWriteGuard: Sendable {
     ///   - replaces: whether the write can replace or delete the current value, or make it expire.
     func checkWrite(_ key: String, value: [UInt8] = [], replaces: Bool = true) async throws {
         try await rejectInternalRecord(key)
-        guard RedisRecordName(key)?.space != nil else { return }
+        guard RedisRecordName(key)?.spacePrefix != nil else { return }
         let copiesLargeCollection: Bool = RedisRecordValue.tree(ofHead: value) != nil
         guard copiesLargeCollection || replaces else { return }
         guard !copiesLargeCollection, try await fetchLargeCollectionHead(key) == nil else {
@@ -46,7 +46,7 @@ struct RedisWriteGuard: Sendable {
     /// - Returns: `false` if the key is not such a collection or has another version, in which case nothing was
     ///   deleted.
     func deleteLargeCollection(_ key: String, ifVersion version: String? = nil) async throws -> Bool {
-        guard RedisRecordName(key)?.space != nil else { return false }
+        guard RedisRecordName(key)?.spacePrefix != nil else { return false }
         let deadline: ContinuousClock.Instant = .now + .milliseconds(reader.target.timeoutMilliseconds)
         while let head = try await fetchLargeCollectionHead(key),
             let task = RedisRecordValue.reclaimTask(tree: head.tree, head: key)
@@ -85,7 +85,7 @@ struct RedisWriteGuard: Sendable {
                     op: "put", key: task.key.description, value: Data(task.value).base64EncodedString(),
                     encoding: "base64"),
             ])
-        let path: String = reader.target.query(
+        let path: String = reader.target.pathWithQuery(
             "/txn", [("timeout", String(reader.target.timeoutMilliseconds)), ("node", reader.node)])
         do {
             let response: ServerResponse = try await reader.client.request(

@@ -141,7 +141,7 @@ struct RedisImporter {
         var outcome = ImportOutcome()
         switch result.status {
         case .written: outcome.writtenCount = 1
-        case .present: outcome.alreadyPresentCount = 1
+        case .alreadyPresent: outcome.alreadyPresentCount = 1
         case .expired: outcome.expiredCount = 1
         case .different: outcome.conflictingKeys = [name]
         case .failed(let reason): outcome.failures = ["\(name): \(reason)"]

@@ -9,7 +9,7 @@ import KVSystem
 struct RedisKeyCopier: Sendable {
     struct Result: Sendable {
         enum Status: Sendable {
-            case written, present, different, expired, omitted
+            case written, alreadyPresent, different, expired, omitted
             case failed(String)
         }
 
@@ -84,10 +84,10 @@ struct RedisKeyCopier: Sendable {
 
     private func copyOnce(_ key: Bytes, budget: RedisValueReader.Budget, readsWholeList: Bool) async throws -> Result {
         let replies = try await source.call([RedisCommand("TYPE", key), RedisCommand("PTTL", key)])
-        let (name, ttl) = (try replies[0].bytes(), try replies[1].integer())
-        guard name != Bytes("none"), ttl != -2 else { return Result(status: .expired) }
-        guard let type = ValueType.allCases.first(where: { $0.name == name.text }) else {
-            return Result(status: .failed("the type \(name.excerpt) is not supported"))
+        let (typeName, ttl) = (try replies[0].bytes(), try replies[1].integer())
+        guard typeName != Bytes("none"), ttl != -2 else { return Result(status: .expired) }
+        guard let type = ValueType.allCases.first(where: { $0.name == typeName.text }) else {
+            return Result(status: .failed("the type \(typeName.excerpt) is not supported"))
         }
         let (sum, overflows) = targetNow.addingReportingOverflow(ttl)
         var reader = RedisValueReader(source, key: key, type: type, budget: budget, valueLimit: valueLimit)
@@ -128,7 +128,7 @@ struct RedisKeyCopier: Sendable {
                 !overwrites || expiryDifference.magnitude <= Self.expiryToleranceMilliseconds,
                 try await matchesTarget(sourceKey, budget: budget)
             {
-                return .present
+                return .alreadyPresent
             }
             guard overwrites else { return .different }
         }

@@ -10,7 +10,8 @@ import KVProtocols
 final class RedisDatabaseImport {
     private let database: String
     private let internalRecords: EntrySpool = EntrySpool()
-    private let values: EntrySpool = EntrySpool()
+    /// The records of the Redis keys themselves, including the head records of collections.
+    private let keyRecords: EntrySpool = EntrySpool()
     private let reclaimTasks: EntrySpool = EntrySpool()
     private var recordDigests: Set<Int> = []
     /// The sum of the checksums of each tree's head record and pages, by tree ID. `RedisRecordValue.balance` returns
@@ -21,7 +22,8 @@ final class RedisDatabaseImport {
     init(_ database: String) { self.database = database }
 
     func add(_ entry: ImportEntry, named name: RedisRecordName) throws {
-        let spool: EntrySpool = name.section == nil ? values : name.section == .tasks ? reclaimTasks : internalRecords
+        let spool: EntrySpool =
+            name.section == nil ? keyRecords : name.section == .tasks ? reclaimTasks : internalRecords
         try spool.append(entry)
         guard recordDigests.insert(Self.digest(entry.key.bytes, entry.value)).inserted else { return }
         guard let (tree, share) = RedisRecordValue.balance(name, entry.value) else { return }
@@ -49,7 +51,7 @@ final class RedisDatabaseImport {
         let earlierProblemCount: Int = report.failedCount + report.conflictCount
         // Write in this order, so that clients never see a head record without its pages, and a task that frees pages
         // is never written before the record that it refers to.
-        for var spool in [internalRecords, values, reclaimTasks] {
+        for var spool in [internalRecords, keyRecords, reclaimTasks] {
             try await Importer.run(&spool, writer, report)
             guard spool !== internalRecords || report.failedCount + report.conflictCount == earlierProblemCount else {
                 return reject("its keys were not written, because the internal records above were not")
@@ -71,7 +73,9 @@ final class RedisDatabaseImport {
     }
 
     private func isMissingFromInput(_ stored: EntryDocument) -> Bool {
-        guard let name = RedisRecordName(stored.key), name.space != nil || name.section != nil else { return false }
+        guard let name = RedisRecordName(stored.key), name.spacePrefix != nil || name.section != nil else {
+            return false
+        }
         if name.section == .deduplication || name.section == .scripts { return false }
         return !recordDigests.contains(Self.digest(Array(stored.key.utf8), stored.bytes ?? []))
     }

@@ -40,7 +40,8 @@ struct RedisImportGuard: ImportSource {
     mutating func next() async throws -> ImportItem? {
         while let item = try source.next() {
             guard case .entry(let entry, let warning) = item, let name = RedisRecordName(entry.key.bytes),
-                name.space != nil || InternalRecordFilter.isInternalRecord(entry.key.description, value: entry.value)
+                name.spacePrefix != nil
+                    || InternalRecordFilter.isInternalRecord(entry.key.description, value: entry.value)
             else { return item }
             // Drop deduplication records, because each is useful only to the Redis listener that created it.
             if name.section == .deduplication { continue }
@@ -52,7 +53,7 @@ struct RedisImportGuard: ImportSource {
                 try database.add(entry, named: name)
                 continue
             }
-            guard name.space != nil, let rejectionReason = try await rejectionReason(for: entry, name) else {
+            guard name.spacePrefix != nil, let rejectionReason = try await rejectionReason(for: entry, name) else {
                 return item
             }
             return .failure("\(ImportReport.quoted(entry.key.bytes)): \(rejectionReason)")
@@ -91,7 +92,7 @@ struct RedisImportGuard: ImportSource {
             do {
                 return TargetDatabase(
                     root: try await databases.root(of: database),
-                    hasPages: overwrites ? try await databases.hasPages(database) : false)
+                    hasPages: overwrites ? try await databases.hasCollectionPages(database) : false)
             } catch let failure as CommandFailure where failure.httpStatus == 403 {
                 // Assume that there is no database, because a token that is restricted to a longer prefix cannot read
                 // the database's records.

@@ -32,7 +32,7 @@ struct RedisRecordExport {
             scannedDatabase = name.database
             return try await exportFromScan(name, to: add)
         }
-        if name.space != nil, RedisRecordValue.tree(ofHead: entry.value) != nil {
+        if name.spacePrefix != nil, RedisRecordValue.tree(ofHead: entry.value) != nil {
             let cause: String =
                 prefixCoversDatabase
                 ? "became a large Redis collection during the export. Run the command again"
@@ -54,17 +54,18 @@ struct RedisRecordExport {
             client: reader.client, target: reader.target, prefix: name.database,
             temporaryDirectory: temporaryDirectory, retry: Retry(for: .seconds(30)))
         let partition: PartitionID = Key(unchecked: Array(name.database.utf8)).partition(of: support.partitions)
-        let pages: PageSpool = try await Retry(for: .seconds(120)).run(explanation: { $0 }) {
-            let pages: PageSpool = try await download.fetch(Int(partition.rawValue)) { _ in }.pages
-            try Self.requireNoWriteSet(in: pages, of: name.database)
-            return pages
+        let backupPages: PageSpool = try await Retry(for: .seconds(120)).run(explanation: { $0 }) {
+            let backupPages: PageSpool = try await download.fetch(Int(partition.rawValue)) { _ in }.pages
+            try Self.requireNoWriteSet(in: backupPages, of: name.database)
+            return backupPages
         }
         // Export the internal records in a first pass and the records of the Redis keys in a second. An import must see
         // the internal records first, and the scan's own order is unreliable, because concurrent writes change it.
         let internalPrefix: [UInt8] = Array((name.database + "!").utf8)
         for isInternal in [true, false] {
-            try pages.replay { page in
-                for stored in try BackupPage(page).records() where stored.key.hasPrefix(internalPrefix) == isInternal {
+            try backupPages.replay { backupPage in
+                for stored in try BackupPage(backupPage).records()
+                where stored.key.hasPrefix(internalPrefix) == isInternal {
                     if let entry = try entry(of: stored) { try add(entry) }
                 }
             }
@@ -73,10 +74,10 @@ struct RedisRecordExport {
 
     /// Throws a transient failure if the scan caught a large Redis command partway through applying its writes (its
     /// write set). Collections can then be incomplete, which an import would reject.
-    private static func requireNoWriteSet(in pages: PageSpool, of database: String) throws {
+    private static func requireNoWriteSet(in backupPages: PageSpool, of database: String) throws {
         let root: Key = RedisRecord.rootKey(of: database)
-        try pages.replay { page in
-            for stored in try BackupPage(page).records()
+        try backupPages.replay { backupPage in
+            for stored in try BackupPage(backupPage).records()
             where stored.key == root && RedisRecord.hasWriteSet(root: stored.record.value ?? []) {
                 throw CommandFailure(
                     .error,
@@ -90,8 +91,8 @@ struct RedisRecordExport {
     /// an import does not need it.
     private func entry(of stored: SnapshotRecord) throws -> ImportEntry? {
         guard let value = stored.record.value, let name = RedisRecordName(stored.key.bytes) else { return nil }
-        if name.section == .deduplication || name.section == .writeSets, name.hasGeneratedIDs { return nil }
-        if let lastExportedListingKey, stored.key <= lastExportedListingKey, !name.hasGeneratedIDs { return nil }
+        if name.section == .deduplication || name.section == .writeSets, name.isUnmistakablyInternal { return nil }
+        if let lastExportedListingKey, stored.key <= lastExportedListingKey, !name.isUnmistakablyInternal { return nil }
         if name.section == .root, RedisRecordValue.isUnusableRoot(value, of: name) {
             throw CommandFailure(
                 .error,

@@ -44,13 +44,15 @@ struct LeftBehindChecks {
         for host in dropped {
             host.start()
             time.run(for: 1_500_000)
-            try expect(host.process?.core.cluster.leftBehind != nil, "\(host.name) has not learned of the recovery")
+            try expect(
+                host.process?.core.cluster.applicableDropEvidence != nil, "\(host.name) has not learned of the recovery"
+            )
         }
         try requireSilence()
         survivor.crash(downFor: Self.forever)
         for host in dropped { host.crash(losesPower: true, downFor: 100_000) }
         try requireSilence()
-        let plan = recover(RecoveryRequest(isRehearsal: true), on: dropped[0])
+        let plan = recover(RecoveryRequest(isDryRun: true), on: dropped[0])
         try expect(plan?.incomplete.count == cluster.scenario.partitions, "the plan is \(String(describing: plan))")
         try expect(plan?.leftBehind?.sorted() == dropped.map(\.name).sorted(), "the plan does not name them")
         cluster.network.heal()
@@ -66,7 +68,8 @@ struct LeftBehindChecks {
                 }
             }
         }
-        try expect(dropped.allSatisfy { $0.process?.core.cluster.leftBehind != nil }, "a node has forgotten it")
+        try expect(
+            dropped.allSatisfy { $0.process?.core.cluster.applicableDropEvidence != nil }, "a node has forgotten it")
     }
 
     private func recover(_ request: RecoveryRequest, on node: NodeHost) -> RecoveryDocument? {

@@ -93,7 +93,7 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
             return later { completion(.rejected(.full)) }
         }
         base.submit(operation) { [self] outcome in
-            if outcome == .passed { hasPassedBarrier = true }
+            if outcome == .barrierPassed { hasPassedBarrier = true }
             if case .transacted(false, _) = outcome { time.count(.redisConflicts) }
             if operation.keys.contains(where: { $0.hasPrefix(Self.parts) }) { time.count(.redisWriteSetSteps) }
             let hasTimedOut = operation.isWrite && scenario.isMishap(time) && time.random.chance(0.3)

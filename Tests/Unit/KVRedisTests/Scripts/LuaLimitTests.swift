@@ -129,7 +129,7 @@ import Testing
 
     @Test func aScriptCannotCatchADatabaseLimitError() {
         let redis = MemoryDatabase.withLua()
-        redis.limits.writtenRecords = 10
+        redis.limits.maximumWrittenRecords = 10
         let reply = redis.lua("for i = 1, 20 do pcall(redis.pcall, 'rpush', i, 1) end")
         #expect(reply == CommandAbort.overLimit("writes more than 10 records").error.reply)
         #expect(redis.records.isEmpty)

@@ -32,7 +32,7 @@ import Testing
         #expect(redis("script", "load", "return 7") == .text(digest))
         redis.lua("return 7")
         #expect(redis.writes == 0)
-        redis.scripts = LuaEngine()
+        redis.scriptEngine = LuaEngine()
         redis.now += 2 * day
         #expect(redis("evalsha", digest.uppercased(), 0) == .integer(7))
         #expect(redis("script", "exists", digest, "short") == .array([.integer(1), .integer(0)]))
@@ -70,10 +70,10 @@ import Testing
             let key = try $0.keyspace.scriptKey(Bytes(scriptDigest("return 7").utf8))
             try $0.keyspace.records.put(key, RecordSet.Value(Bytes("return 8".utf8)))
         }
-        redis.scripts = LuaEngine()
+        redis.scriptEngine = LuaEngine()
         #expect(redis("evalsha", scriptDigest("return 7"), 0) == noScript)
         redis("script", "load", "return 7")
-        redis.scripts = LuaEngine()
+        redis.scriptEngine = LuaEngine()
         #expect(redis("evalsha", scriptDigest("return 7"), 0) == .integer(7))
     }
 
@@ -152,8 +152,8 @@ import Testing
         let redis = MemoryDatabase.withLua { $0.cacheBytes = 200_000 }
         let scripts = (0..<8).map { "return #'\(String(repeating: "x", count: 20_000 + $0))'" }
         for script in scripts { redis("script", "load", script) }
-        #expect(redis.scripts?.cachedScript(Bytes(scriptDigest(scripts[0]).utf8)) == nil)
-        #expect(redis.scripts?.cachedScript(Bytes(scriptDigest(scripts[7]).utf8)) != nil)
+        #expect(redis.scriptEngine?.cachedScript(Bytes(scriptDigest(scripts[0]).utf8)) == nil)
+        #expect(redis.scriptEngine?.cachedScript(Bytes(scriptDigest(scripts[7]).utf8)) != nil)
         #expect(redis("evalsha", scriptDigest(scripts[0]), 0) == .integer(20_000))
     }
 }

@@ -11,7 +11,7 @@ extension MemoryDatabase {
         limits.timeoutMilliseconds = milliseconds
         adjust(&limits)
         let database = MemoryDatabase()
-        database.scripts = LuaEngine(limits: limits)
+        database.scriptEngine = LuaEngine(limits: limits)
         return database
     }
 

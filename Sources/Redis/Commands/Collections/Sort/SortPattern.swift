@@ -34,7 +34,7 @@ struct SortLookup {
     /// Looks up the pattern's value for an element. Returns `nil` if the key or field is missing, or the key has
     /// another type.
     mutating func value(of pattern: SortPattern, for element: Bytes) throws -> Bytes? {
-        try context.budget.spend(Work.value)
+        try context.budget.spend(Work.perValue)
         switch pattern {
         case .element: return element
         case .constant: return nil
@@ -57,8 +57,8 @@ struct SortLookup {
 
     private mutating func chargeBytes(_ count: Int) throws {
         lookedUpBytes += count
-        guard lookedUpBytes <= context.limits.readBytes else {
-            throw CommandAbort.overLimit("looks up more than \(context.limits.readBytes) bytes")
+        guard lookedUpBytes <= context.limits.maximumReadBytes else {
+            throw CommandAbort.overLimit("looks up more than \(context.limits.maximumReadBytes) bytes")
         }
     }
 }

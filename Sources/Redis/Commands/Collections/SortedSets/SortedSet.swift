@@ -74,7 +74,7 @@ final class SortedSet {
         throws
     {
         try tree(order).forEach(in: ranks, reversed: reversed) { item in
-            try keyspace.budget.spend(Work.value)
+            try keyspace.budget.spend(Work.perValue)
             return try body(try element(item, of: order))
         }
     }

@@ -90,7 +90,7 @@ enum SortedSetAlgebra {
         private let budget: RequestBudget
 
         init(_ arguments: [Bytes], _ operation: Operation, _ output: Output, _ context: CommandContext) throws {
-            maximumBytes = context.limits.readBytes
+            maximumBytes = context.limits.maximumReadBytes
             budget = context.budget
             var rest = arguments[(output == .store ? 2 : 1)...]
             let keyCount = try rest.removeFirst().integer()
@@ -185,7 +185,7 @@ enum SortedSetAlgebra {
                     for element in elements {
                         try chargeVisit(element.member)
                         if try input.score(of: element.member) != nil, excluded.insert(element.member).inserted {
-                            try budget.holdForCommand(Footprint.slots)
+                            try budget.holdForCommand(Footprint.elementReferences)
                         }
                     }
                     continue

@@ -27,7 +27,7 @@ final class EntryStream {
 
     /// Opens a stream for a command that needs consumer groups or the extended metadata. Throws if the stream cannot
     /// have them yet, because they require cluster level 9.
-    convenience init(withGroups key: Bytes, _ context: CommandContext) throws {
+    convenience init(requiringGroupSupport key: Bytes, _ context: CommandContext) throws {
         try self.init(key, context)
         guard !metadata.isExtended else { return }
         throw CommandError(
@@ -96,8 +96,8 @@ final class EntryStream {
     private func reply(_ id: StreamID, stored: Bytes) throws -> Reply {
         var reader = ByteReader(stored)
         var header = reader
-        try keyspace.budget.spend(Work.edit + 2 * Work.value * ((try? header.length()) ?? 0))
-        guard let fields = try? reader.list({ try $0.sized() }) else { throw CommandError.corrupt(key) }
+        try keyspace.budget.spend(Work.edit + 2 * Work.perValue * ((try? header.length()) ?? 0))
+        guard let fields = try? reader.list({ try $0.lengthPrefixed() }) else { throw CommandError.corrupt(key) }
         return .array([.bulk(id.text), .array(fields.map(Reply.bulk))])
     }
 
@@ -110,7 +110,7 @@ final class EntryStream {
         value.appendCount(fields.count)
         for field in fields {
             try keyspace.checkLength(value.count + field.count)
-            value.appendSized(field)
+            value.appendLengthPrefixed(field)
         }
         try tree.append(id.stored, value)
         (metadata.lastID, metadata.entriesAdded, isChanged) = (id, metadata.entriesAdded &+ 1, true)
@@ -163,7 +163,7 @@ final class EntryStream {
         guard isChanged else { return }
         let records: RecordSet = keyspace.records
         if let group = metadata.destroyedGroups.last,
-            records.limits.writtenRecords - records.remainingWrites < Self.sweepWriteLimit,
+            records.limits.maximumWrittenRecords - records.remainingWrites < Self.sweepWriteLimit,
             try groupTree.sweep(group: group)
         {
             metadata.destroyedGroups.removeLast()

@@ -112,7 +112,7 @@ struct GroupRead {
 extension Keyspace {
     /// Returns how many of a group's blocked readers should retry: one for each undelivered entry, or all of them
     /// (`Int.max`) if they would get an error. Also returns the key's expiry time, or 0 for none.
-    package func readiness(ofGroup name: Bytes, at key: Bytes, in database: Int) throws -> (
+    package func wakeCountAndExpiry(ofGroup name: Bytes, at key: Bytes, in database: Int) throws -> (
         count: Int, expiresAt: UInt64
     ) {
         do {

@@ -45,7 +45,7 @@ struct StreamClaim {
             guard old.map(claim.isIdle) ?? claim.isForced else { continue }
             let reply: Reply = try claim.reply(for: id, in: group.stream)
             try context.budget.holdForCommand(
-                reply.size.bytes + reply.size.values * (Footprint.array + Footprint.slots))
+                reply.size.bytes + reply.size.values * (Footprint.array + Footprint.elementReferences))
             try claim.transfer(id, from: old, to: consumer, in: group)
             claimed.append(reply)
         }

@@ -21,6 +21,7 @@ struct StreamMetadata {
     var lastAllocatedNumber: Int = 0
     /// The numbers of destroyed groups whose items have not all been removed yet.
     var destroyedGroups: [Int] = []
+    /// Whether the metadata is stored in the extended form, which includes the counters.
     var isExtended: Bool = false
 
     var stored: Bytes {

@@ -33,6 +33,7 @@ struct CellReader {
         _ = readField()
     }
 
+    /// Reads a branch's link to a child: the child's item count, its page number and its stamp (see `TreeField`).
     mutating func readLink() -> (count: Int, page: Int, stamp: UInt64) { (readVarint(), readVarint(), readStamp()) }
 
     /// Reads a varint of at most seven bytes, so that sums cannot overflow.

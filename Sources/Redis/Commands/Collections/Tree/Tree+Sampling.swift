@@ -28,10 +28,10 @@ extension Tree {
         guard count > 0 else { return [] }
         let number =
             requestedCount < 0 ? Int(clamping: requestedCount.magnitude) : min(Int(clamping: requestedCount), count)
-        var budget = ReplyBudget()
-        try budget.addElements(number)
+        var replyBudget = ReplyBudget()
+        try replyBudget.addElements(number)
         try store.budget.spend(number * Work.lookup)
-        try store.budget.holdForCommand(number * Footprint.slots)
+        try store.budget.holdForCommand(number * Footprint.elementReferences)
         var cache: [Int: TreeItem] = [:]
         let keyspace = store.keyspace
         let chosenRanks =
@@ -41,10 +41,11 @@ extension Tree {
             let cached = cache[rank]
             let item = try cached ?? item(at: rank, parts)
             if cached == nil {
-                try store.budget.holdForCommand(item.memoryBytes + (requestedCount < 0 ? Footprint.slots : 0))
+                try store.budget.holdForCommand(
+                    item.memoryBytes + (requestedCount < 0 ? Footprint.elementReferences : 0))
             }
             if requestedCount < 0 { cache[rank] = item }
-            try budget.addBytes(item.key.count + item.value.count)
+            try replyBudget.addBytes(item.key.count + item.value.count)
             return item
         }
     }
@@ -54,7 +55,7 @@ extension Tree {
     func distinctRandomRanks(_ number: Int) throws -> [Int] {
         let number = min(max(number, 0), count)
         try store.budget.spend(number * Work.lookup)
-        try store.budget.holdForCommand(number * Footprint.slots)
+        try store.budget.holdForCommand(number * Footprint.elementReferences)
         var moved: [Int: Int] = [:]
         let keyspace = store.keyspace
         return (0..<number).map { position in

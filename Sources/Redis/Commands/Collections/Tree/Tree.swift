@@ -157,10 +157,10 @@ struct Tree {
 
     /// The items in the range. With `reversed`, the item with the highest rank comes first.
     func items(in range: Range<Int>, reversed: Bool = false, _ parts: Parts = .both) throws -> [TreeItem] {
-        let (budget, number) = (store.budget, range.clamped(to: ranks).count)
-        try budget.holdForCommand(number * Footprint.slots)
+        let (budget, itemCount) = (store.budget, range.clamped(to: ranks).count)
+        try budget.holdForCommand(itemCount * Footprint.elementReferences)
         var items: [TreeItem] = []
-        items.reserveCapacity(number)
+        items.reserveCapacity(itemCount)
         try forEach(in: range, reversed: reversed, parts) { item in
             try budget.holdForCommand(item.memoryBytes)
             items.append(item)
@@ -187,9 +187,9 @@ struct Tree {
     func ranks(of value: Bytes, in range: Range<Int>, reversed: Bool, limit: Int) throws -> [Int] {
         var (walk, found) = (TreeWalk(store: store, reversed: reversed, prefetching: nil), [Int]())
         try walk.visit(root, range.clamped(to: ranks)) { [store] leaf, index, rank in
-            let field = leaf.value(at: index)
-            if field.length == value.count, try store.compare(value, with: field, in: leaf) == 0 {
-                try store.budget.holdForCommand(Footprint.slots)
+            let storedValue = leaf.value(at: index)
+            if storedValue.length == value.count, try store.compare(value, with: storedValue, in: leaf) == 0 {
+                try store.budget.holdForCommand(Footprint.elementReferences)
                 found.append(rank)
             }
             return found.count < limit

@@ -47,8 +47,8 @@ final class TreeCollection {
         var reader = ByteReader(entry.payload)
         do {
             store = TreeStore(redisKey: key, keyspace: keyspace, entry: entry, lastPageNumber: try reader.count())
-            metadata = try reader.sized()
-            roots = try reader.list { try TreeNode(decoding: try $0.sized(), from: 0) }
+            metadata = try reader.lengthPrefixed()
+            roots = try reader.list { try TreeNode(decoding: try $0.lengthPrefixed(), from: 0) }
         } catch {
             throw CommandError.corrupt(key)
         }
@@ -75,7 +75,7 @@ final class TreeCollection {
         var payload = Bytes()
         payload.reserveCapacity(roots.reduce(metadata.count + 16) { $0 + $1.size + 4 })
         payload.appendCount(store.lastPageNumber)
-        payload.appendSized(metadata)
+        payload.appendLengthPrefixed(metadata)
         payload.appendCount(roots.count)
         for root in roots {
             payload.appendCount(root.size + 1)
@@ -121,7 +121,7 @@ final class TreeCollection {
         guard removed < count else { return store.pageCount > 16 }
         // Estimate three records per element: it has at most two records of its own, and a share of the tree's nodes.
         let freed = min(store.pageCount, 3 * removed)
-        let limit: Int = min(store.keyspace.records.limits.writtenRecords, CommandLimits.transactionRecords)
+        let limit: Int = min(store.keyspace.records.limits.maximumWrittenRecords, CommandLimits.transactionRecords)
         return count - removed < removed && freed > limit * 3 / 4
     }
 }

@@ -8,8 +8,8 @@ enum TreePages {
             copy.treeID = 0
             return copy
         }
-        guard entry.pageCount <= context.limits.writtenRecords else {
-            throw CommandAbort.overWriteLimit("\(context.limits.writtenRecords) records")
+        guard entry.pageCount <= context.limits.maximumWrittenRecords else {
+            throw CommandAbort.overWriteLimit("\(context.limits.maximumWrittenRecords) records")
         }
         copy.treeID = context.keyspace.newID()
         let source = try TreeCollection(key, entry: entry, context)
@@ -26,7 +26,7 @@ enum TreePages {
     /// Visits the page number and bytes of each record that `node` refers to, directly or indirectly. The node must
     /// have no unsaved changes.
     static func forEachRecord(below node: TreeNode, in store: TreeStore, _ body: (Int, Bytes) throws -> Void) throws {
-        try store.budget.spend(node.cellCount * Work.value)
+        try store.budget.spend(node.cellCount * Work.perValue)
         try store.prefetchChildren(node.children.indices, of: node)
         for index in 0..<node.cellCount {
             for field in [node.key(at: index)] + (node.isLeaf ? [node.value(at: index)] : []) where field.page != 0 {

@@ -173,7 +173,7 @@ final class TreeStore {
         }
         cell.appendCount(bytes.count << 1 | 1)
         // Store a prefix of a key inline, so that most comparisons need not read the record.
-        cell.appendSized(isKey ? Array(bytes.prefix(min(inlineLimit / 2, 32))) : [])
+        cell.appendLengthPrefixed(isKey ? Array(bytes.prefix(min(inlineLimit / 2, 32))) : [])
         cell.appendCount(page)
         cell.appendFixed(keyspace.stamp)
     }
@@ -186,11 +186,11 @@ final class TreeStore {
 
     func bytes(of field: TreeField, in node: TreeNode) throws -> Bytes {
         guard field.length > 0 else { return [] }
-        try budget.spend(Work.value + Work.copying(field.length))
+        try budget.spend(Work.perValue + Work.copying(field.length))
         let bytes = try withBytes(of: field, in: node) { Array($0) }
         // Count the copies here, because `RecordSet` counts a record only once, however often it is copied.
         copiedBytes += field.page == 0 ? 0 : field.length
-        let limit = keyspace.records.limits.readBytes
+        let limit = keyspace.records.limits.maximumReadBytes
         guard copiedBytes <= limit else { throw CommandAbort.overLimit("reads more than \(limit) bytes") }
         return bytes
     }

@@ -7,14 +7,14 @@ struct TreeWalk {
     private let store: TreeStore
     private let isReversed: Bool
     /// Whether to prefetch the separate records of long keys, long values or both; `nil` for neither.
-    private let parts: Tree.Parts?
+    private let prefetchedParts: Tree.Parts?
     private var visitedLeaves = 0
     private var visitedItems = 0
 
-    init(store: TreeStore, reversed: Bool, prefetching parts: Tree.Parts?) {
+    init(store: TreeStore, reversed: Bool, prefetching prefetchedParts: Tree.Parts?) {
         self.store = store
         isReversed = reversed
-        self.parts = parts
+        self.prefetchedParts = prefetchedParts
     }
 
     /// Calls `body` with a leaf, the index of a cell in it and the cell's rank, until `body` returns false.
@@ -67,7 +67,7 @@ struct TreeWalk {
     }
 
     private func prefetchFields(_ cells: Range<Int>, of leaf: TreeNode) throws {
-        guard let parts, cells.count > 1, store.pageCount > 0 else { return }
+        guard let prefetchedParts, cells.count > 1, store.pageCount > 0 else { return }
         var (pages, bytes) = ([Int](), 0)
         func add(_ field: TreeField) {
             guard field.page != 0, bytes < Self.maximumBatchBytes else { return }
@@ -75,8 +75,8 @@ struct TreeWalk {
             bytes += field.length
         }
         for index in cells {
-            if parts != .values { add(leaf.key(at: index)) }
-            if parts != .keys { add(leaf.value(at: index)) }
+            if prefetchedParts != .values { add(leaf.key(at: index)) }
+            if prefetchedParts != .keys { add(leaf.value(at: index)) }
         }
         try store.prefetch(pages)
     }

@@ -3,7 +3,7 @@ internal import KVSystem
 internal import Synchronization
 
 /// Encodes the positions of one watch as event IDs, which are short enough to fit in an HTTP header.
-package struct WatchIDs: Sendable {
+package struct WatchIDEncoder: Sendable {
     /// An encoded position. `bytes` is the input of `WatchCursor.init(bytes:)`, and `cost` is the length of the full
     /// cursor, as a measure of the encoding work.
     package typealias ID = (bytes: [UInt8], cost: Int)
@@ -47,17 +47,17 @@ private struct CursorEncoder: Sendable {
     /// restarted.
     private static let refreshMilliseconds: UInt64 = 5_000
 
-    private var last: (cursor: WatchCursor, id: WatchIDs.ID)?
+    private var last: (cursor: WatchCursor, id: WatchIDEncoder.ID)?
     private var checkpoint: (id: UInt64, cursor: WatchCursor)?
     private var nextSaveAt: UInt64 = 0
 
-    mutating func encode(_ cursor: WatchCursor, readOnlyToken: String?, on node: any NodeService) -> WatchIDs.ID {
+    mutating func encode(_ cursor: WatchCursor, readOnlyToken: String?, on node: any NodeService) -> WatchIDEncoder.ID {
         defer { saveIfDue(on: node) }
         if let last, last.cursor == cursor { return last.id }
         let full: [UInt8] = cursor.bytes
         let fits: Bool = full.count <= Self.maximumBytes || node.level < ClusterLevel.watchContinuity
         let bytes: [UInt8] = fits ? full : shorten(cursor, readOnlyToken: readOnlyToken)
-        let id: WatchIDs.ID = (bytes, full.count)
+        let id: WatchIDEncoder.ID = (bytes, full.count)
         last = (cursor, id)
         return id
     }
@@ -66,7 +66,8 @@ private struct CursorEncoder: Sendable {
         let short: [UInt8] = cursor.bytes(since: checkpoint)
         // The checkpoint may come from another watcher that is further ahead. It is unusable if it would supply
         // versions for partitions in which this cursor has no position yet.
-        let isCheckpointUsable: Bool = checkpoint.map { cursor.completed(from: $0.cursor) == cursor } ?? true
+        let isCheckpointUsable: Bool =
+            checkpoint.map { cursor.fillingMissingVersions(from: $0.cursor) == cursor } ?? true
         if isCheckpointUsable, short.count <= Self.maximumBytes { return short }
         checkpoint = (WatchCheckpoints.newID(readOnlyToken: readOnlyToken), cursor)
         nextSaveAt = 0
