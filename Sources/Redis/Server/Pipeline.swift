@@ -10,9 +10,9 @@ enum Action {
     case request(Request)
     /// Runs a closure once the earlier commands have their replies. The closure passes an encoded reply to `finish`.
     case deferred((_ finish: @escaping (Bytes) -> Void) -> Void)
-    /// Reports a subscription change to the executor. The report starts when the earlier requests have their replies,
-    /// without waiting for earlier reports.
-    case subscriptionReport(SubscriptionReport)
+    /// Announces a subscription change to the executor. The announcement starts when the earlier requests have their
+    /// replies, without waiting for earlier announcements.
+    case subscriptionAnnouncement(SubscriptionAnnouncement)
 }
 
 /// Runs a connection's commands in program order, and keeps their replies in that order.
@@ -35,7 +35,7 @@ final class Pipeline {
     /// The number of queued actions up to and including the last request whose result later commands depend on. No
     /// further command is parsed until this is 0.
     private var barrierActionCount = 0
-    private var subscriptionReportCount = 0
+    private var subscriptionAnnouncementCount = 0
     /// Whether a write may have taken effect since the connection was last idle.
     private var mayHaveWritten = false
     /// The encoded error for the rest of a failed pipeline. When a request fails, the later requests that the client
@@ -71,14 +71,14 @@ final class Pipeline {
 
     func add(_ action: Action) {
         if case .request(let request) = action, request.changesSession { barrierActionCount = actions.count + 1 }
-        if case .subscriptionReport = action { subscriptionReportCount += 1 }
+        if case .subscriptionAnnouncement = action { subscriptionAnnouncementCount += 1 }
         actionBytes += Self.bytes(of: action)
         actions.append(action)
     }
 
     /// Adds a published message. The message must not overtake the confirmation of its subscription.
     func push(_ message: Bytes) {
-        if subscriptionReportCount > 0 { add(.reply(message)) } else { output.append(message) }
+        if subscriptionAnnouncementCount > 0 { add(.reply(message)) } else { output.append(message) }
     }
 
     func takeOutput() -> OutputQueue { exchange(&output, with: OutputQueue()) }
@@ -91,7 +91,7 @@ final class Pipeline {
     /// separate limit. Without that limit, clients could reconnect and queue more writes.
     func abandon() {
         let size: Int = actionBytes + Self.sessionBytes
-        for case .subscriptionReport(let report) in actions { report.detach(with: listener.client) }
+        for case .subscriptionAnnouncement(let announcement) in actions { announcement.detach(with: listener.client) }
         (onProgress, actions, actionBytes, output) = (nil, [], 0, OutputQueue())
         guard let handle = submissionHandle.take() else { return }
         if isBlocked || isReadInFlight { return handle.cancel() }
@@ -138,23 +138,23 @@ final class Pipeline {
                     if !isStarting { onProgress?() }
                 }
                 isStarting = false
-            case .subscriptionReport(let report):
-                if !report.isDone { startSubscriptionReports() }
-                guard report.isDone else { return }
-                subscriptionReportCount -= 1
-                finishFirstAction(with: report.confirmations)
+            case .subscriptionAnnouncement(let announcement):
+                if !announcement.isDone { startSubscriptionAnnouncements() }
+                guard announcement.isDone else { return }
+                subscriptionAnnouncementCount -= 1
+                finishFirstAction(with: announcement.confirmations)
             }
         }
         if actions.isEmpty, isInputDrained { (mayHaveWritten, rejection) = (false, nil) }
     }
 
-    /// Starts the subscription reports that precede the next request. Later reports must wait, because a PUBLISH must
-    /// not see a subscription that the same connection makes after the PUBLISH.
-    private func startSubscriptionReports() {
+    /// Starts the subscription announcements that precede the next request. Later announcements must wait, because a
+    /// PUBLISH must not see a subscription that the same connection makes after the PUBLISH.
+    private func startSubscriptionAnnouncements() {
         for action in actions {
             if case .request = action { return }
-            guard case .subscriptionReport(let report) = action, !report.isStarted else { continue }
-            report.start(with: listener.client) { [self] in onProgress?() }
+            guard case .subscriptionAnnouncement(let announcement) = action, !announcement.isStarted else { continue }
+            announcement.start(with: listener.client) { [self] in onProgress?() }
         }
     }
 
@@ -163,7 +163,7 @@ final class Pipeline {
         collecting: for action in actions {
             switch action {
             case .reply: continue
-            case .deferred, .subscriptionReport: break collecting
+            case .deferred, .subscriptionAnnouncement: break collecting
             case .request(let request):
                 let mustBeAlone = request.mustBeSubmittedAlone
                 if requests.isEmpty || !mustBeAlone { requests.append(request) }
@@ -243,7 +243,7 @@ final class Pipeline {
         switch action {
         case .reply(let reply): reply.count
         case .request(let request): request.bytes
-        case .subscriptionReport(let report): report.confirmations.count
+        case .subscriptionAnnouncement(let announcement): announcement.confirmations.count
         case .deferred: 0
         }
     }

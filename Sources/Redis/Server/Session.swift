@@ -76,7 +76,7 @@ final class Session {
             request.suppressesReply = true
             return .request(request)
         // Subscription confirmations are push messages, which CLIENT REPLY does not turn off.
-        case .subscriptionReport: return action
+        case .subscriptionAnnouncement: return action
         case .reply, .deferred: return .reply([])
         }
     }
@@ -167,7 +167,7 @@ final class Session {
                     guard call.command.name.hasSuffix("unsubscribe") else {
                         return .responded(try runLocally(call).encoded(as: protocolVersion))
                     }
-                    let removal: SubscriptionReport = try subscriptions.applyCommand(
+                    let removal: SubscriptionAnnouncement = try subscriptions.applyCommand(
                         call.arguments, version: protocolVersion, readOnlyTokenName: readOnlyTokenName)
                     defer { removal.detach(with: listener.client) }
                     return .responded(removal.confirmations)
@@ -212,7 +212,7 @@ final class Session {
         case "echo": return reply(.bulk(arguments[1]))
         case "ping": return reply(try ping(arguments))
         case "subscribe", "psubscribe", "unsubscribe", "punsubscribe":
-            return .subscriptionReport(
+            return .subscriptionAnnouncement(
                 try subscriptions.applyCommand(
                     arguments, version: protocolVersion, readOnlyTokenName: readOnlyTokenName))
         case "wait", "waitaof": return try ServerCommands.wait(arguments, listener, version: protocolVersion)

@@ -31,7 +31,7 @@ struct SubscriptionState {
 
     /// Handles (P)SUBSCRIBE and (P)UNSUBSCRIBE.
     mutating func applyCommand(_ arguments: [Bytes], version: ProtocolVersion, readOnlyTokenName: String?) throws
-        -> SubscriptionReport
+        -> SubscriptionAnnouncement
     {
         let name = arguments[0].keyword
         let (isPattern, isAdding) = (name.hasPrefix("p"), !name.hasSuffix("unsubscribe"))
@@ -49,7 +49,7 @@ struct SubscriptionState {
         }
         guard !names.isEmpty else {
             let confirmation: Bytes = Reply.push([.text(name), .null, .count(count)]).encoded(as: version)
-            return SubscriptionReport(.removal, of: [], quota: quota, confirmations: confirmation)
+            return SubscriptionAnnouncement(.removal, of: [], quota: quota, confirmations: confirmation)
         }
         // There may be a million confirmations, so they are written without allocating a reply for each.
         var (confirmationPrefix, confirmations, changed): (Bytes, Bytes, [Topic]) = ([], [], [])
@@ -67,15 +67,16 @@ struct SubscriptionState {
             confirmations.appendHeader(":", Int64(count))
         }
         // A read-only token must not be able to delay writes.
-        let kind: SubscriptionReport.Kind = isAdding ? .addition(precedesWrites: readOnlyTokenName == nil) : .removal
-        return SubscriptionReport(kind, of: changed, quota: quota, confirmations: confirmations)
+        let kind: SubscriptionAnnouncement.Kind =
+            isAdding ? .addition(precedesWrites: readOnlyTokenName == nil) : .removal
+        return SubscriptionAnnouncement(kind, of: changed, quota: quota, confirmations: confirmations)
     }
 
     mutating func removeAll() {
         guard let quota = topics.first?.value.quota else { return }
         let all = Array(topics.keys)
         for topic in all { _ = remove(topic) }
-        SubscriptionReport(.removal, of: all, quota: quota, confirmations: []).detach(with: client)
+        SubscriptionAnnouncement(.removal, of: all, quota: quota, confirmations: []).detach(with: client)
     }
 
     private mutating func add(_ topic: Topic, to quota: SubscriptionQuota) -> Bool {

@@ -34,7 +34,7 @@ final class PageSpool {
         try replay { page in
             for entry in try BackupPage(page).records() {
                 try writer.add(entry.key, entry.record)
-                guard RedisRecord.job(inRoot: entry.record.value ?? []) != nil,
+                guard RedisRecord.restoreID(inRoot: entry.record.value ?? []) != nil,
                     let record = RedisRecord(ImportEntry(entry)), record.role == .root
                 else { continue }
                 Output.note(

@@ -30,7 +30,7 @@ struct RedisPause: Sendable {
         return try await target.retrying(key) {
             let current: Entry? = try await target.store.get(key.description)
             guard let current, current.value == marker else {
-                return mayHaveRemovedMarker && current.flatMap { RedisRecord.job(inRoot: $0.value) } == nil
+                return mayHaveRemovedMarker && current.flatMap { RedisRecord.restoreID(inRoot: $0.value) } == nil
             }
             try await Self.markingConflictsTransient {
                 do throws(StoreError) {

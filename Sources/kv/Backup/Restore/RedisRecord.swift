@@ -46,7 +46,7 @@ struct RedisRecord {
         case .scripts: role = .value
         default:
             guard name.spacePrefix != nil else { return nil }
-            role = RedisRecordValue.tree(ofHead: entry.value) == nil ? .value : .structure
+            role = RedisRecordValue.treeID(ofHead: entry.value) == nil ? .value : .structure
         }
         database = name.database
         isCertainlyRedis = hasEnvelope
@@ -54,17 +54,19 @@ struct RedisRecord {
     }
 
     #if Redis
-    /// Returns the value that replaces the root record to pause the database. `job` is the ID of the restore.
-    static func marker(job: UInt64, run: UInt64) -> [UInt8] { RestoreMarker(restoreID: job, runID: run).encoded }
+    /// Returns the value that replaces the root record to pause the database.
+    static func marker(restoreID: UInt64, runID: UInt64) -> [UInt8] {
+        RestoreMarker(restoreID: restoreID, runID: runID).encoded
+    }
     /// Returns the ID of the restore that has paused the database; `nil` if the root record is not a restore's pause
     /// marker.
-    static func job(inRoot value: [UInt8]) -> UInt64? { RestoreMarker(encoded: value)?.restoreID }
+    static func restoreID(inRoot value: [UInt8]) -> UInt64? { RestoreMarker(encoded: value)?.restoreID }
     static func hasWriteSet(root value: [UInt8]) -> Bool { WriteSetMarker(encoded: value) != nil }
     /// Whether restoring the value requires the cluster version `RestoreTarget.fullRestoreLevel`.
     static func needsFullRestoreLevel(_ value: [UInt8]) -> Bool { StoredLinks.needsLevel9(value) }
     #else
-    static func marker(job: UInt64, run: UInt64) -> [UInt8] { [] }
-    static func job(inRoot value: [UInt8]) -> UInt64? { nil }
+    static func marker(restoreID: UInt64, runID: UInt64) -> [UInt8] { [] }
+    static func restoreID(inRoot value: [UInt8]) -> UInt64? { nil }
     static func hasWriteSet(root value: [UInt8]) -> Bool { false }
     static func needsFullRestoreLevel(_ value: [UInt8]) -> Bool { false }
     #endif

@@ -23,7 +23,8 @@ final class RedisRestore {
         self.mode = mode
         databases = survey.databases
         restoreID = snapshotID << 1 | (mode == .replace ? 1 : 0)
-        pause = RedisPause(target: target, marker: RedisRecord.marker(job: restoreID, run: .random(in: 0...UInt64.max)))
+        pause = RedisPause(
+            target: target, marker: RedisRecord.marker(restoreID: restoreID, runID: .random(in: 0...UInt64.max)))
     }
 
     static func displayName(_ database: String) -> String { "the Redis database \(database.dropFirst().dropLast())" }
@@ -149,7 +150,7 @@ final class RedisRestore {
     private func conflict(in name: String, root: ImportEntry?) async throws -> CommandFailure? {
         let remedy: String =
             "To return it to the snapshot, use --replace --prefix '\(name)'. To restore other keys, pass their --prefix"
-        let existingRestoreID: UInt64? = root.flatMap { RedisRecord.job(inRoot: $0.value) }
+        let existingRestoreID: UInt64? = root.flatMap { RedisRecord.restoreID(inRoot: $0.value) }
         if let existingRestoreID, existingRestoreID != restoreID {
             return Self.restoreError(name, "another restore of it is running or was interrupted", remedy)
         }

@@ -73,7 +73,7 @@ final class SnapshotSurvey {
     func read(_ source: RestoreSource) throws {
         while let frame = try source.next() { add(frame) }
         incompleteDatabases = Set(
-            databases.filter { $1.root.flatMap { RedisRecord.job(inRoot: $0.value) } != nil }.keys)
+            databases.filter { $1.root.flatMap { RedisRecord.restoreID(inRoot: $0.value) } != nil }.keys)
         try exclude(databases: incompleteDatabases, of: source)
     }
 

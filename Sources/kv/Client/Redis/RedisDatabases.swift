@@ -66,7 +66,7 @@ struct RedisDatabases: Sendable {
                 // A "#" can mark a truncated key. The value of such a key starts with the full key, so the preview may
                 // be too short.
                 if entry.key.utf8.contains(UInt8(ascii: "#")) { value = try await reader.get(entry.key)?.bytes ?? [] }
-                if RedisRecordValue.tree(ofHead: value) != nil, try await !body(entry.key) { return false }
+                if RedisRecordValue.treeID(ofHead: value) != nil, try await !body(entry.key) { return false }
             }
             return true
         }

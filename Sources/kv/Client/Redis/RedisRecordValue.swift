@@ -16,7 +16,7 @@ enum RedisRecordValue {
     #if Redis
     /// Returns the ID of the B-tree whose pages hold a collection's elements; `nil` if the collection has no pages.
     /// `value` is the collection's head record, which is stored under its key.
-    static func tree(ofHead value: [UInt8]) -> UInt64? { StoredLinks.treeID(ofHead: value) }
+    static func treeID(ofHead value: [UInt8]) -> UInt64? { StoredLinks.treeID(ofHead: value) }
 
     static func reclaimTask(tree: UInt64, head: String) -> (key: Key, value: [UInt8])? {
         guard let layout = RedisRecordName(head).flatMap(layout) else { return nil }
@@ -37,7 +37,7 @@ enum RedisRecordValue {
 
     /// Returns the contribution (`share`) of a head record or page to its tree's *balance*. The balance is a checksum:
     /// the contributions add up to 0 if the tree is complete.
-    static func balance(_ name: RedisRecordName, _ value: [UInt8]) -> (tree: UInt64, share: UInt64)? {
+    static func linkChecksum(_ name: RedisRecordName, _ value: [UInt8]) -> (tree: UInt64, share: UInt64)? {
         if let page = name.page { return (page.tree, StoredLinks.linkChecksum(ofPage: page.number, value) ?? 1) }
         return tree(ofHead: value).map { ($0, StoredLinks.linkChecksum(ofHead: value) ?? 1) }
     }
@@ -46,10 +46,10 @@ enum RedisRecordValue {
         KeyLayout(database: String(name.database.dropFirst().dropLast()))
     }
     #else
-    static func tree(ofHead value: [UInt8]) -> UInt64? { nil }
+    static func treeID(ofHead value: [UInt8]) -> UInt64? { nil }
     static func reclaimTask(tree: UInt64, head: String) -> (key: Key, value: [UInt8])? { nil }
     static func isUnusableRoot(_ root: [UInt8], of name: RedisRecordName) -> Bool { false }
     static func isVisible(_ name: RedisRecordName, root: [UInt8]?) -> Bool { true }
-    static func balance(_ name: RedisRecordName, _ value: [UInt8]) -> (tree: UInt64, share: UInt64)? { nil }
+    static func linkChecksum(_ name: RedisRecordName, _ value: [UInt8]) -> (tree: UInt64, share: UInt64)? { nil }
     #endif
 }

@@ -31,7 +31,7 @@ struct RedisWriteGuard: Sendable {
     func checkWrite(_ key: String, value: [UInt8] = [], replaces: Bool = true) async throws {
         try await rejectInternalRecord(key)
         guard RedisRecordName(key)?.spacePrefix != nil else { return }
-        let copiesLargeCollection: Bool = RedisRecordValue.tree(ofHead: value) != nil
+        let copiesLargeCollection: Bool = RedisRecordValue.treeID(ofHead: value) != nil
         guard copiesLargeCollection || replaces else { return }
         guard !copiesLargeCollection, try await fetchLargeCollectionHead(key) == nil else {
             throw CommandFailure(

@@ -26,7 +26,7 @@ final class RedisDatabaseImport {
             name.section == nil ? keyRecords : name.section == .tasks ? reclaimTasks : internalRecords
         try spool.append(entry)
         guard recordDigests.insert(Self.digest(entry.key.bytes, entry.value)).inserted else { return }
-        guard let (tree, share) = RedisRecordValue.balance(name, entry.value) else { return }
+        guard let (tree, share) = RedisRecordValue.linkChecksum(name, entry.value) else { return }
         treeChecksums[tree, default: 0] &+= share
         if name.section == nil { headKeysByTree[tree] = entry.key }
     }

@@ -66,7 +66,7 @@ struct RedisImportGuard: ImportSource {
     private mutating func isIndependent(_ entry: ImportEntry, _ name: RedisRecordName) async throws -> Bool {
         switch name.section {
         case .root: try await inspect(name.database).root == entry.value
-        case nil: RedisRecordValue.tree(ofHead: entry.value) == nil
+        case nil: RedisRecordValue.treeID(ofHead: entry.value) == nil
         default: false
         }
     }

@@ -32,7 +32,7 @@ struct RedisRecordExport {
             scannedDatabase = name.database
             return try await exportFromScan(name, to: add)
         }
-        if name.spacePrefix != nil, RedisRecordValue.tree(ofHead: entry.value) != nil {
+        if name.spacePrefix != nil, RedisRecordValue.treeID(ofHead: entry.value) != nil {
             let cause: String =
                 prefixCoversDatabase
                 ? "became a large Redis collection during the export. Run the command again"

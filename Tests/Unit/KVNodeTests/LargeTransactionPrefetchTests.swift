@@ -5,7 +5,7 @@ import Testing
 @testable import KVNode
 @testable import KVStorage
 
-@Suite struct LargePrefetchTests {
+@Suite struct LargeTransactionPrefetchTests {
     private let node: SteppedCore
     private let keys = (0..<3_000).map { try! Key("{t}\($0)") }
 

@@ -2,7 +2,7 @@ import KVProtocols
 import Testing
 
 /// How a move ends when its new replicas run out of space.
-@Suite struct NewcomerTests {
+@Suite struct AddedMemberTests {
     private func ids(_ numbers: UInt32...) -> [NodeID] { numbers.map { NodeID($0) } }
 
     private func move(from previous: [NodeID], to members: [NodeID], previousQuorum: Quorum) -> Membership {

@@ -6,7 +6,7 @@ import NIOHTTP1
 import Synchronization
 import Testing
 
-@Suite struct PassThroughTests {
+@Suite struct RequestProxyTests {
     private static func echo(_ name: String) -> FakeNode {
         FakeNode(name) { seen in
             Response(
@@ -25,7 +25,7 @@ import Testing
     func `request targets are forwarded verbatim, except for the node selector`(target: String, arrived: String)
         async throws
     {
-        let node = PassThroughTests.echo("worker1")
+        let node = RequestProxyTests.echo("worker1")
         try await withCluster(nodes: [node]) { (cluster: Cluster) async throws in
             let response = try await cluster.request(.get, target)
             #expect(response.status == 200)
@@ -34,7 +34,7 @@ import Testing
     }
 
     @Test func `bodies, conditional headers and responses are forwarded`() async throws {
-        let node = PassThroughTests.echo("worker1")
+        let node = RequestProxyTests.echo("worker1")
         try await withCluster(nodes: [node]) { (cluster: Cluster) async throws in
             let headers = [("Content-Type", "application/json"), ("If-Match", "\"1.1.1\""), ("X-Request-Id", "mine")]
             let response = try await cluster.request(.put, "/kv/a", headers, body: "{\"value\":\"v\"}")
@@ -77,7 +77,7 @@ import Testing
     }
 
     @Test func `a body over the limit is rejected without being forwarded`() async throws {
-        let node = PassThroughTests.echo("worker1")
+        let node = RequestProxyTests.echo("worker1")
         try await withCluster(nodes: [node]) { (cluster: Cluster) async throws in
             let large = String(repeating: "v", count: 5_000_000)
             #expect(try await cluster.request(.put, "/kv/a", body: large).status == 413)
@@ -97,7 +97,7 @@ import Testing
     }
 
     @Test func `nodes are skipped on connection refused, even for writes`() async throws {
-        let node = PassThroughTests.echo("worker3")
+        let node = RequestProxyTests.echo("worker3")
         try await withCluster(nodes: [node], unreachable: ["worker1", "worker2"]) { (cluster: Cluster) async throws in
             for _ in 0..<3 {
                 #expect(try await cluster.request(.put, "/kv/a", body: "v").status == 200)
@@ -123,7 +123,7 @@ import Testing
         let broken = FakeNode("worker1") { _ in
             Response(status: .ok, body: ResponseBody(contentLength: 10) { _ in throw Broken() })
         }
-        let whole = PassThroughTests.echo("worker2")
+        let whole = RequestProxyTests.echo("worker2")
         try await withCluster(nodes: [broken, whole]) { (cluster: Cluster) async throws in
             for _ in 0..<2 { #expect(try await cluster.request(.get, "/kv/a").status == 200) }
             let write = try await cluster.request(.put, "/kv/a?node=worker1", body: "v")

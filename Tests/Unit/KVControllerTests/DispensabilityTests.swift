@@ -6,7 +6,7 @@ import Testing
 @testable import KVController
 
 /// The controller's own conditions for wiping a node. `DispensabilityTests` covers the replicas.
-@Suite struct SparingTests {
+@Suite struct DispensabilityTests {
     private func objection(_ name: String = "worker1", _ change: (inout HealthDocument) -> Void) throws -> String? {
         let core = try CoreCluster().core
         var health = core.health()

@@ -7,7 +7,7 @@ import Testing
 @testable import KVStorage
 
 /// The running process recovers from transient faults.
-@Suite struct PassingFaultTests {
+@Suite struct TransientFaultTests {
     private let place: TestDirectory
     private let partition = PartitionID(1)
 

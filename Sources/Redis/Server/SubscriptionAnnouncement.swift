@@ -1,11 +1,11 @@
 import KVRedisCommands
 import KVRedisExecutor
 
-/// Reports the subscription change of one (P)SUBSCRIBE or (P)UNSUBSCRIBE command to the executor. The command's replies
-/// are held back until the report is done, so that a later PUBLISH at any node sees the change.
-final class SubscriptionReport {
+/// Announces the subscription change of one (P)SUBSCRIBE or (P)UNSUBSCRIBE command to the executor. The command's
+/// replies are held back until the announcement is done, so that a later PUBLISH at any node sees the change.
+final class SubscriptionAnnouncement {
     enum Kind {
-        /// - Parameter precedesWrites: whether the listener's later writes wait for the report too.
+        /// - Parameter precedesWrites: whether the listener's later writes wait for the announcement too.
         case addition(precedesWrites: Bool)
         case removal
     }
@@ -17,7 +17,7 @@ final class SubscriptionReport {
     private let kind: Kind
     private let topics: [Topic]
     private let quota: SubscriptionQuota
-    /// The bytes that this report has added to the quota's `abandonedBytes`.
+    /// The bytes that this announcement has added to the quota's `abandonedBytes`.
     private var abandonedBytes: Int = 0
 
     init(_ kind: Kind, of topics: [Topic], quota: SubscriptionQuota, confirmations: Bytes) {
@@ -27,8 +27,8 @@ final class SubscriptionReport {
         self.confirmations = confirmations
     }
 
-    /// Sends the report to the executor.
-    /// - Parameter onDone: not called if the report is already done when this method returns.
+    /// Sends the announcement to the executor.
+    /// - Parameter onDone: not called if the announcement is already done when this method returns.
     func start(with client: DatabaseClient, onDone: @escaping () -> Void) {
         let precedesWrites: Bool = if case .addition(let precedesWrites) = kind { precedesWrites } else { false }
         client.announce(topics, precedesWrites: precedesWrites) { [self] in
@@ -39,8 +39,8 @@ final class SubscriptionReport {
         isStarted = true
     }
 
-    /// Lets the report continue with no client waiting for it, and charges its size to the quota. A removal that has
-    /// not started is sent now, because the executor would otherwise keep counting the subscriber.
+    /// Lets the announcement continue with no client waiting for it, and charges its size to the quota. A removal that
+    /// has not started is sent now, because the executor would otherwise keep counting the subscriber.
     func detach(with client: DatabaseClient) {
         if case .removal = kind, !isStarted { start(with: client) {} }
         guard isStarted, !isDone else { return }

@@ -4,7 +4,7 @@ import KVProtocols
 import Testing
 
 /// The steps before a node is stopped for an upgrade.
-@Suite struct FarewellTests {
+@Suite struct DepartureTests {
     /// Four nodes of level 5.
     private func old() async throws -> FakeCluster {
         var cluster = try FakeCluster(four)
