@@ -1,11 +1,14 @@
 /// Counts of durations in fixed buckets, as in a Prometheus histogram. All durations are in nanoseconds.
 package struct DurationHistogram: Hashable, Sendable {
     /// The bucket bounds for storage latencies: from 0.5 µs to 10 s, with six buckets for each power of ten.
-    package static let storageBounds: [UInt64] =
-        [500, 700]
-        + sequence(first: UInt64(100)) { $0 * 10 }.prefix(7).flatMap { unit in
-            [10, 15, 20, 30, 50, 70].map { (factor: UInt64) in factor * unit }
-        } + [10_000_000_000]
+    package static let storageBounds: [UInt64] = {
+        var bounds: [UInt64] = [500, 700]
+        for unit: UInt64 in [100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000] {
+            for factor: UInt64 in [10, 15, 20, 30, 50, 70] { bounds.append(factor * unit) }
+        }
+        bounds.append(10_000_000_000)
+        return bounds
+    }()
 
     /// The inclusive upper bound of each bucket except the last, in ascending order.
     package let bounds: [UInt64]
