@@ -46,13 +46,13 @@ package enum LoadRun {
         _ plan: LoadPlan, _ slots: [[ClosedRange<UInt16>]]?, _ progress: @escaping @Sendable (Progress) -> Void,
         dialect: @escaping @Sendable (Int) -> Dialect
     ) async throws -> LoadResult {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: plan.threadCount)
         let keys = LoadKeys(prefix: plan.prefix)
         let serverRecords = plan.endpoints.indices.map { LoadServerRecords(slots: slots?[$0], keys: keys) }
         for (endpoint, heldRecords) in zip(plan.endpoints, serverRecords)
         where !(0..<plan.recordCount).contains(where: heldRecords.contains) {
             throw LoadError("\(endpoint) holds none of the \(plan.recordCount) record(s); use more records")
         }
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: plan.threadCount)
         let stop = LoadStopFlag()
         let ranks = RecordChooser.zipfRanks(plan.mix.distribution, records: plan.recordCount)
         let workers = group.makeIterator().enumerated().map { index, loop in
