@@ -35,7 +35,7 @@ package struct LeftBehind: Hashable, Sendable, Codable {
 }
 
 extension ClusterMap {
-    /// The maximum length of `droppedNode`. Beyond it, the oldest entries are discarded.
+    /// The maximum length of `dropped`. Beyond it, the oldest entries are discarded.
     package static let maximumDropped = 64
 
     package func droppedNode(named name: String) -> NodeInfo? { dropped?.first { $0.name == name } }

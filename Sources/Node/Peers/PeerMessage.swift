@@ -67,8 +67,8 @@ public enum PeerRequest: Hashable, Sendable {
     case replica(PartitionID, Key)
     /// Continues a point-in-time scan of a partition that the recipient leads. Since cluster level 8.
     case backup(PartitionID, BackupRequest)
-    /// Raises the leader's ballot counter, and with it the versions of later writes. The outcome is `.passed` once the
-    /// counter has reached the given value. Since cluster level 8.
+    /// Raises the leader's ballot counter, and with it the versions of later writes. The outcome is `.barrierPassed`
+    /// once the counter has reached the given value. Since cluster level 8.
     case versionFloor(PartitionID, UInt64)
     /// An opaque request to the application (such as the Redis server) on the leader of a partition. With `mayRelay`, a
     /// recipient that is not the leader forwards the request. Since cluster level 8.

@@ -46,7 +46,8 @@ final class ClusterState {
     private(set) var controllerRejection: String?
     /// A journal position that a peer remembers, but that this data directory does not contain. It proves a rollback.
     private var rollbackEvidence: JournalMark?
-    /// The evidence that a recovery has dropped this node from the cluster. It may no longer apply; see `leftBehind`.
+    /// The evidence that a recovery has dropped this node from the cluster. It may no longer apply; see
+    /// `applicableDropEvidence`.
     private var dropEvidence: LeftBehind?
     private var lastServed: LastServed?
 

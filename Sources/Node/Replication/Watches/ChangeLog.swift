@@ -68,8 +68,8 @@ struct ChangeLog: Sendable {
     /// request only.
     mutating func endLaterLeaderCheck(of version: Version) { unverifiedVersions[version] = nil }
 
-    /// Appends the proposal `nextSequence`, which has been chosen. `change` is `nil` if the write only renewed the
-    /// key's expiry time, or if the proposal's record was already reported or replaced.
+    /// Appends the proposal `nextSequence`, which has been chosen. `change` is `nil` for a put with
+    /// `Condition.renewal` that left the value unchanged, or if the proposal's record was already reported or replaced.
     mutating func appendChosen(_ change: ChosenChange?) {
         nextSequence += 1
         // Writes to probe keys are left out, because their large values would displace the changes that watchers still
