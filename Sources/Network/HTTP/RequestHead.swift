@@ -9,7 +9,7 @@ package struct RequestHead: Sendable {
     /// The part after the first `?`, as it was sent.
     package let query: Substring?
     package internal(set) var accept: String?
-    /// The `Host` field. Only `find`, the fast path's parser, sets it.
+    /// The `Host` field. Only `parse`, the fast path's parser, sets it.
     var host: String?
     package internal(set) var contentType: String?
     package internal(set) var ifMatch: String?
@@ -17,11 +17,11 @@ package struct RequestHead: Sendable {
     package internal(set) var requestID: String?
     package internal(set) var contentLength = 0
     var authorization: String?
-    /// The `KV-Cluster-ID` field. Only `find` sets it.
+    /// The `KV-Cluster-ID` field. Only `parse` sets it.
     var clusterID: UInt64?
     /// The sender's permissions.
     package internal(set) var grant = Grant.nothing
-    /// Whether the client sent `Connection: close`. Set by `find` only.
+    /// Whether the client sent `Connection: close`. Only `parse` sets it.
     var shouldClose = false
 
     package init(_ request: RequestContext) {

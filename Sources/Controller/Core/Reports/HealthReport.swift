@@ -74,7 +74,7 @@ struct HealthReport {
 
     private func reasons(_ nodes: [NodeDocument], unavailable: Int) -> [Reason] {
         var reasons = splitReport.reasons() + SystemReport(view: view).reasons()
-        // A node that stands in for the controller cannot know whether the missing nodes will return.
+        // A `Standby` cannot know whether the missing nodes will return.
         if view.settings.mode != .standby {
             reasons += recovery.reasons(view, admission).map { Reason(.recoveryNeeded, $0) }
         }

@@ -21,7 +21,6 @@ extension Bytes {
         Swift.withUnsafeBytes(of: number.bigEndian) { append(contentsOf: $0) }
     }
 
-    /// Appends the length and then the bytes.
     package mutating func appendLengthPrefixed(_ bytes: Bytes) {
         appendCount(bytes.count)
         append(contentsOf: bytes)
@@ -78,7 +77,6 @@ package struct ByteReader {
         return bytes.withUnsafeBytes { UInt64(bigEndian: $0.loadUnaligned(fromByteOffset: start, as: UInt64.self)) }
     }
 
-    /// Reads a length and then that many bytes.
     package mutating func lengthPrefixed() throws -> Bytes { try take(length()) }
 
     package mutating func take(_ length: Int) throws -> Bytes {

@@ -19,7 +19,7 @@ package final class SubscriptionQuota {
         package static let readOnly = Limits(wildcardBytes: 4 << 10, patternSubscriptions: 32_768)
     }
 
-    /// The size of the subscription changes whose clients have stopped waiting, but which are still being reported to
+    /// The size of the subscription changes whose clients have stopped waiting, but which are still being announced to
     /// the executor.
     package var abandonedBytes: Int = 0
     private let limits: Limits

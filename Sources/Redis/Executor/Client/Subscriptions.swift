@@ -46,7 +46,7 @@ package final class Subscriptions {
         eventPatterns.remove(topic)
     }
 
-    /// The request that reports the subscriber counts of these topics to the executor.
+    /// The request that announces the subscriber counts of these topics to the executor.
     package func subscribeRequest(for topics: [Topic]) -> Request {
         Request(.subscribe(topics.map { ($0, subscriberCount(of: $0)) }))
     }

@@ -28,7 +28,7 @@ struct ReclaimSchedule {
 
     func isDue(now: UInt64) -> Bool { now >= max(min(dueAt, newTaskDueAt), pausedUntil) }
 
-    /// Notes the tasks that a transaction may have written.
+    /// Records the tasks that a transaction may have written.
     mutating func recordTasks(of keyspace: Keyspace, after outcome: Outcome, now: UInt64, wallMilliseconds: UInt64) {
         // Pass the deleted collections to the reclaimer only if the transaction succeeded. After an unknown outcome, a
         // collection may still exist and may be renamed later, so its pages must stay.

@@ -48,7 +48,7 @@ package struct Request: Sendable {
         case transaction([Step], watches: [Watch])
         /// Reads the versions of keys.
         case watch([Bytes])
-        /// Sets, for each topic, the number of subscribed clients on the node that sends this request.
+        /// Sets, for each topic, the number of subscribed clients on the listener that sends this request.
         case subscribe([(topic: Topic, clients: Int)])
         /// A request that needs no execution, because it was rejected or its client has stopped waiting. The bytes are
         /// its encoded reply.

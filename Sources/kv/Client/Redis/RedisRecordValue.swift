@@ -35,8 +35,8 @@ enum RedisRecordValue {
             == true
     }
 
-    /// Returns the contribution (`share`) of a head record or page to its tree's *balance*. The balance is a checksum:
-    /// the contributions add up to 0 if the tree is complete.
+    /// Returns the contribution (`share`) of a head record or page to its tree's link checksum. The contributions add
+    /// up to 0 if the tree is complete.
     static func linkChecksum(_ name: RedisRecordName, _ value: [UInt8]) -> (tree: UInt64, share: UInt64)? {
         if let page = name.page { return (page.tree, StoredLinks.linkChecksum(ofPage: page.number, value) ?? 1) }
         return tree(ofHead: value).map { ($0, StoredLinks.linkChecksum(ofHead: value) ?? 1) }

@@ -14,8 +14,8 @@ final class RedisDatabaseImport {
     private let keyRecords: EntrySpool = EntrySpool()
     private let reclaimTasks: EntrySpool = EntrySpool()
     private var recordDigests: Set<Int> = []
-    /// The sum of the checksums of each tree's head record and pages, by tree ID. `RedisRecordValue.balance` returns
-    /// each record's share of this sum. The sum is 0 if the tree is complete.
+    /// The sum of the checksums of each tree's head record and pages, by tree ID. `RedisRecordValue.linkChecksum`
+    /// returns each record's share of this sum. The sum is 0 if the tree is complete.
     private var treeChecksums: [UInt64: UInt64] = [:]
     private var headKeysByTree: [UInt64: Key] = [:]
 
