@@ -16,7 +16,7 @@ import Synchronization
 final class ControlPlane: Sendable {
     private let cluster: ClusterConfiguration
     private let node: NodeConfiguration
-    private let controllerAddresses: ControllerDirectory
+    private let addressBook: ControllerDirectory
     private let mayCreateCluster: Bool
     private let settings: ControllerSettings
     let rolloutGate: RolloutGate
@@ -39,7 +39,7 @@ final class ControlPlane: Sendable {
         let precedingNodes: [NodeConfiguration] = cluster.nodes.prefix { $0.name != node.name }
         rolloutGate = RolloutGate(
             nextNode: host == nil ? precedingNodes.last?.name : Rollout.anyNode, heartbeatInterval: cluster.heartbeat)
-        controllerAddresses = ControllerDirectory(
+        addressBook = ControllerDirectory(
             localAddress: node.control?.advertise.description,
             separateControllerAddress: cluster.controller?.advertise.description,
             configuredAddresses: cluster.nodes.compactMap { $0.control?.advertise.description } + savedAddresses,
@@ -50,10 +50,10 @@ final class ControlPlane: Sendable {
     /// Creates the link that sends heartbeats to the active controller.
     /// - Parameter template: the link that is copied for each controller address.
     func makeLink(_ template: HTTPControllerLink) -> any ControllerLink {
-        let failover = FailoverControllerLink(directory: controllerAddresses) { [self] address in
+        let failover = FailoverControllerLink(directory: addressBook) { [self] address in
             var link = template
             link.address = address
-            if address == controllerAddresses.localAddress { link.localController = embeddedController.locked { $0 } }
+            if address == addressBook.localAddress { link.localController = embeddedController.locked { $0 } }
             return link
         }
         return ClusterBeacon(failover, expectsCluster: settings.expectsCluster) { [self] in
@@ -66,7 +66,7 @@ final class ControlPlane: Sendable {
     /// - Returns: the control port's service, if any. It must keep running until the node has transferred leadership.
     func attach(_ runningNode: Node, security: ServerSecurity, budget: ResourceBudget, logger: Logger) -> [any Service]
     {
-        controllerAddresses.attach(runningNode.systemPartition)
+        addressBook.attach(runningNode.systemPartition)
         guard let port = node.control else { return [] }
         let controller = EmbeddedController(
             name: node.name, settings: settings, mayCreateCluster: mayCreateCluster,
@@ -74,7 +74,7 @@ final class ControlPlane: Sendable {
             logger: logger, transferLeadership: runningNode.transferControllerLeadership)
         embeddedController.locked { $0 = controller }
         let service = EmbeddedService(
-            controller, directory: controllerAddresses, settings: settings,
+            controller, directory: addressBook, settings: settings,
             localNode: NodeEndpoint(name: node.name, address: node.advertise.description),
             applyRevocations: { security.access?.applyRevocations(of: $0, isVerified: $1) },
             readinessObstacle: {

@@ -77,7 +77,7 @@ extension FileBackend {
     {
         let temporary = writerState.nextTemporaryName()
         let code = try directories.temporary.createFile(temporary).sync()
-        guard code == 0 else { throw .poisonedError(code, path: directories.temporary.path) }
+        guard code == 0 else { throw .poisonedBySync(code, path: directories.temporary.path) }
         try directories.temporary.move(
             temporary, to: directories.metadata, as: FileDirectories.wipeMarkerName(partition))
         try directories.syncDirectories([directories.metadata])

@@ -70,7 +70,7 @@ extension FileBackend {
 
     /// Throws `.poisoned` unless `code`, the `errno` of a sync, is zero.
     private func requireSyncSuccess(_ code: Int32, _ directories: FileDirectories) throws(StorageError) {
-        guard code == 0 else { throw .poisonedError(code, path: directories.temporary.path) }
+        guard code == 0 else { throw .poisonedBySync(code, path: directories.temporary.path) }
     }
 
     private func sync(

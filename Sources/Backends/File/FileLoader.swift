@@ -164,14 +164,14 @@ extension FileDirectories {
     func syncDirectories(_ directories: [OpenDirectory]) throws(StorageError) {
         for directory in directories {
             let code = directory.sync()
-            guard code == 0 else { throw .poisonedError(code, path: directory.path) }
+            guard code == 0 else { throw .poisonedBySync(code, path: directory.path) }
         }
     }
 }
 
 extension StorageError {
     /// The `.poisoned` error for a failed fsync.
-    static func poisonedError(_ code: Int32, path: String) -> StorageError {
+    static func poisonedBySync(_ code: Int32, path: String) -> StorageError {
         let cause = StorageError.system(code, "", path: path).cause
         return StorageError(
             .poisoned,

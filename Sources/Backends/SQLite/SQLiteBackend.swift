@@ -50,7 +50,7 @@ public final class SQLiteBackend: StorageBackend {
     /// Whether a reader's open transaction keeps the write-ahead log from being restarted. A copy of
     /// `SQLiteWriter.isLogPinned`, updated after each batch.
     let isLogPinned = Atomic<Bool>(false)
-    /// Whether the cluster version permits a newer format than the store has.
+    /// Whether the cluster level permits a newer format than the store has.
     private let isFormatOutdated: Atomic<Bool>
     private let migrationAdvice = SQLiteMigrationAdvice()
 

@@ -10,7 +10,7 @@ enum SQLiteFormat: Int64 {
     /// Rows are stored by rowid and found through an index, so the search for a key reads no values.
     case rowids = 2
 
-    /// Selects the best format that every release at this cluster version (`ClusterLevel`) can read.
+    /// Selects the best format that every release at this cluster level (`ClusterLevel`) can read.
     init(level: Int) { self = level >= ClusterLevel.sqliteRowids ? .rowids : .keyTree }
 
     /// SQLite's name for the tree that orders the keys, in both formats.

@@ -35,7 +35,7 @@ package struct BenchPlan: Sendable {
     package var mixes = BenchMix.allCases
     /// The value sizes to measure, in bytes.
     package var valueSizes = [16, 100, 1024, 65536]
-    /// The numbers of concurrent callers to measure. A batch has one operation per caller.
+    /// The numbers of concurrent callers to model. For writes, a batch of N operations stands for N callers.
     package var writerCounts = [1, 64]
     /// The time limit of a cell, counting only the time spent in calls to the store. A cell ends earlier if it reaches
     /// `maximumOperationsPerCell`.

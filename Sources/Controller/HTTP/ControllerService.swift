@@ -80,7 +80,7 @@ package protocol ControllerService: Sendable {
     func policy() async throws -> PolicyDocument
     func plan(for policy: ReplicationPolicy) async throws -> PolicyPlanDocument
     func setPolicy(_ policy: ReplicationPolicy) async throws
-    /// The progress of the upgrade to the newest cluster version. Changes nothing.
+    /// The progress of the upgrade to the newest cluster level. Changes nothing.
     func upgradeStatus() async throws -> UpgradeDocument
     func finishUpgrade() async throws
     /// Retires a separate controller: moves its state to the nodes, which then elect an embedded controller. Repeating

@@ -43,10 +43,12 @@ public struct LossAlarm: Sendable {
     /// - Parameters:
     ///   - downNodes: all nodes that are down and hold replicas.
     ///   - nodeCount: the number of nodes that are up or hold replicas.
-    ///   - withoutHeartbeat: the nodes that have not sent a heartbeat yet, and may or may not be up.
-    public mutating func step(downNodes: [FailedNode], nodeCount: Int, withoutHeartbeat: Set<NodeID> = []) -> Change? {
+    ///   - awaitingFirstHeartbeat: the nodes that have not sent a heartbeat yet, and may or may not be up.
+    public mutating func step(downNodes: [FailedNode], nodeCount: Int, awaitingFirstHeartbeat: Set<NodeID> = [])
+        -> Change?
+    {
         let down = Set(downNodes.map(\.node))
-        acknowledgedSet = acknowledgedSet.filter { down.contains($0) || withoutHeartbeat.contains($0) }
+        acknowledgedSet = acknowledgedSet.filter { down.contains($0) || awaitingFirstHeartbeat.contains($0) }
         if isRaised {
             guard 2 * failedNodes.count(where: down.contains) < nodeCount else { return nil }
             failedNodes = []

@@ -1,5 +1,4 @@
-/// The cluster level (the manual's "cluster version") is the version of all wire and disk formats. It is a single
-/// number in the cluster map.
+/// The cluster level is the version of all wire and disk formats. It is a single number in the cluster map.
 ///
 /// A binary reads every level from `oldest` to `newest`, and sends and writes the formats of the level in the map. Two
 /// releases can therefore run together, and a rollback to the older release is possible until `kv upgrade finish`

@@ -27,7 +27,7 @@ package struct Credential: Hashable, Sendable {
 
 /// How far the cluster trusts a certificate's holder, ordered from least to most trusted.
 package enum Standing: Comparable, Sendable {
-    /// The certificate is older than the certificate with which the current node of that name joined.
+    /// The certificate names a current member, but predates the one with which that member joined.
     case superseded
     /// A removed node, or a withdrawn or expired invitation. Only the controller keeps track of removals and
     /// invitations.
@@ -44,7 +44,8 @@ package enum Standing: Comparable, Sendable {
         case requestAdmission
         /// Be trusted when reporting the cluster's state and the controller's address.
         case reportState
-        /// Read keys, open peer links, change tokens, and specify the original client of a forwarded request.
+        /// Read keys, open peer links, change tokens, and be trusted about the identity of the client whose request it
+        /// forwards.
         case participate
     }
 

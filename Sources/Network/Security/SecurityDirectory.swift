@@ -113,7 +113,7 @@ public struct SecurityDirectory: Sendable {
     /// - Returns: whether a certificate was created.
     public func makeCertificate(_ member: Member, renewing: Bool = false) throws(SecurityError) -> Bool {
         let (certificate, key) = ("\(member.name).crt", "\(member.name).key")
-        if !renewing, has(certificate), has(key), try isValidBeyondRenewalTime(certificate) { return false }
+        if !renewing, has(certificate), has(key), try isValidBeyondRenewalWindow(certificate) { return false }
         guard has("ca.key") else {
             throw SecurityError(
                 path: "\(path)/ca.key", "is missing; restore this CA key, which is required to sign new certificates")
@@ -178,7 +178,7 @@ public struct SecurityDirectory: Sendable {
         }
     }
 
-    private func isValidBeyondRenewalTime(_ certificate: String) throws(SecurityError) -> Bool {
+    private func isValidBeyondRenewalWindow(_ certificate: String) throws(SecurityError) -> Bool {
         let seconds = Int(SecurityDirectory.renewalWindow)
         return try openssl.succeeds(["x509", "-checkend", "\(seconds)", "-noout", "-in", certificate])
     }

@@ -7,7 +7,8 @@ extension Node {
     private static let retryMilliseconds = 50
     /// Queued changes are combined into reports of about this size.
     private static let targetReportBytes: Int = 256 << 10
-    /// How long to search for the checkpoint that an event ID refers to, while some nodes do not respond.
+    /// How long to search for the checkpoint (a saved cursor) that a resumed watch refers to, while some nodes do not
+    /// respond.
     private static let checkpointLookupMilliseconds: UInt64 = 1_500
 
     public func watch(_ request: WatchRequest, tell: (WatchReport) async throws -> Void) async throws {

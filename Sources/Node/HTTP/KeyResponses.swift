@@ -74,7 +74,7 @@ extension KeyRequest {
 
     /// Adds an explanation to the problem if `If-Match` names the current version only as a weak tag, which never
     /// matches (RFC 9110, 13.1.1). Such a tag comes from a response that a proxy has changed. Without the explanation,
-    /// the message would report a mismatch with exactly the version that the client sent.
+    /// the client would be told that its version does not match, although the current version shown is the same.
     private func addingWeakTagHint(_ problem: Problem, _ version: Version) throws(Problem) -> Problem {
         guard let tags = ifMatch, try EntityTags(tags).matchesOnlyWeakly(version) else { return problem }
         var problem = problem

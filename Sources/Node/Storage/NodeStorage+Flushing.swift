@@ -126,7 +126,7 @@ extension NodeStorage {
                 partitionCount: view.states.count),
             limits: FlushJob.Limits(operations: settings.flushOperations, bytes: settings.flushBytes))
         manifest.update(generation.changedPartitions, from: view, position: appended)
-        // Below this cluster version, an older release could flush without updating the manifest.
+        // Below this cluster level, an older release could flush without updating the manifest.
         if level >= ClusterLevel.verification { job.manifest = manifest }
         job.registerPartCounts = view.registerPartCounts
         for (partition, register) in generation.registers {

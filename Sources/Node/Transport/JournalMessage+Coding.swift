@@ -10,7 +10,7 @@ extension PeerSink {
         case .query:
             put(PeerTag.journalQuery.rawValue)
         case .lastKnownMark(let mark):
-            put(PeerTag.journalRemembered.rawValue)
+            put(PeerTag.journalLastKnownMark.rawValue)
             put(UInt8(mark == nil ? 0 : 1))
             if let mark { put(mark: mark) }
         case .reached(let mark):

@@ -24,7 +24,8 @@ final class PeerConnection: ChannelInboundHandler {
     var node: NodeID?
     /// The peer's boot counter, from its handshake.
     var boot: UInt64 = 0
-    /// The `PeerHello.generation` from the peer's handshake.
+    /// Orders the connections that the peer's process has dialed: a newer one has a higher number
+    /// (`PeerHello.generation`).
     var generation: UInt64 = 0
     var isEstablished = false
     /// Whether the connection is closed. Further input is then ignored.
@@ -35,7 +36,8 @@ final class PeerConnection: ChannelInboundHandler {
 
     private var inputBuffer = ByteBuffer()
     private var received: [PeerMessage] = []
-    /// The most recently delivered messages. The array is reused for the next messages if the node has released it.
+    /// The most recently delivered messages. The array's storage is reused for the next messages if this node's core no
+    /// longer holds a reference to it.
     private var delivered: [PeerMessage] = []
     private var incomingLargeFrame = IncomingLargeFrame()
     /// Fully received large frames that wait to be decoded. Their number is bounded by how many the other side may have
@@ -69,7 +71,8 @@ final class PeerConnection: ChannelInboundHandler {
             deliverReceivedMessages()
             hub.handleMalformedInput(self, error)
         }
-        // A partly received frame is treated as traffic, because on a slow network a single frame can take seconds.
+        // A partly received frame already counts as activity for `KeepAlive`, because on a slow network a single frame
+        // can take seconds.
         if role == .accepted, let kind = inputBuffer.getInteger(at: inputBuffer.readerIndex + 4, as: UInt8.self),
             kind != PeerFrameKind.ping.rawValue
         {

@@ -19,7 +19,7 @@ extension PeerReader {
         case .replyOutcome, .replyList, .replyReplica, .replyChanges, .replyChangesWithTransactions:
             return try reply(tag)
         case .journalQuery: return .journal(.query)
-        case .journalRemembered: return .journal(.lastKnownMark(try flag() ? try journalMark() : nil))
+        case .journalLastKnownMark: return .journal(.lastKnownMark(try flag() ? try journalMark() : nil))
         case .journalReached: return .journal(.reached(try journalMark()))
         default: break
         }
@@ -130,7 +130,7 @@ extension PeerReader {
         case .rejected: return .rejected(try rejection())
         case .accept, .accepted, .confirm, .confirmed, .verify, .verified, .copy, .copied, .copyAll, .copiedAll, .query,
             .queryResult, .apply, .applied,
-            .journalQuery, .journalRemembered, .journalReached,
+            .journalQuery, .journalLastKnownMark, .journalReached,
             .requestBackup, .replyBackup, .requestVersionFloor,
             .register, .promisedRegister, .requestOperation, .requestList, .requestReplica, .requestWatch,
             .requestDetour, .replyOutcome, .replyList,

@@ -66,7 +66,7 @@ enum PeerTag: UInt8 {
     case requestApplication = 81
     case replyApplication = 82
     case journalQuery = 86
-    case journalRemembered = 87
+    case journalLastKnownMark = 87
     case journalReached = 88
 
     /// A flag in the tag of a message whose partition and header equal those of the previous message in the frame.

@@ -42,7 +42,7 @@ package struct ListenerSettings: Sendable {
     package let address: String
     package let database: String
     package let timeoutMilliseconds: UInt64
-    /// The maximum value length, which can rise with the cluster version.
+    /// The maximum value length, which can rise with the cluster level.
     package var maximumValueBytes: Int { valueLimit() }
     private let valueLimit: @Sendable () -> Int
     /// The limit on the total connections of all listeners that share a `ListenerMetrics`.

@@ -105,7 +105,7 @@ struct BackendLocation {
     var type: String
     /// The absolute path of the data directory.
     var path: String
-    /// The highest cluster version whose formats a new backend in this directory may use. See `BackendContext.level`.
+    /// The highest cluster level whose formats a new backend in this directory may use. See `BackendContext.level`.
     var level = ClusterLevel.oldest
 
     /// Parses `TYPE:DIR`.
@@ -123,7 +123,7 @@ struct BackendLocation {
         self.path = BackendLocation.absolutePath(path)
     }
 
-    /// Reads the backend type, cluster version and partition count of a node's data directory from its marker files.
+    /// Reads the backend type, cluster level and partition count of a node's data directory from its marker files.
     static func readExisting(_ path: String) throws -> (place: BackendLocation, partitions: Int) {
         let path = absolutePath(path)
         guard try !DataDirectory.isBeingSetAside(path) else {

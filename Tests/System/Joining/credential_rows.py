@@ -148,7 +148,7 @@ PEER_MESSAGES = [
     "requestApplication",
     "replyApplication",
     "journalQuery",
-    "journalRemembered",
+    "journalLastKnownMark",
     "journalReached",
 ]
 

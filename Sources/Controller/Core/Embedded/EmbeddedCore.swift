@@ -293,7 +293,7 @@ package final class EmbeddedCore {
 
     package func beginRecovery(_ request: RecoveryRequest) throws(ControllerError) {
         let core: ControllerCore
-        if let running = recoveringCore ?? activeCore() { core = running } else { core = try makeStandIn(request) }
+        if let running = recoveringCore ?? activeCore() { core = running } else { core = try makeStandby(request) }
         try core.beginRecovery(request)
         recoveringCore = core
     }
@@ -334,7 +334,7 @@ package final class EmbeddedCore {
     package func cancelRecovery() { recoveringCore.take()?.cancelRecovery() }
 
     /// Creates a temporary core for a cluster that has no active controller. That core can commit only a recovery.
-    private func makeStandIn(_ request: RecoveryRequest) throws(ControllerError) -> ControllerCore {
+    private func makeStandby(_ request: RecoveryRequest) throws(ControllerError) -> ControllerCore {
         let names: [String] = request.included + settings.nodes + peerClusterIDs.keys.sorted()
         let peersCluster: UInt64? = names.filter { !request.excluded.contains($0) }.compactMap { peerClusterIDs[$0] }
             .first

@@ -29,9 +29,9 @@ struct MassFailureMonitor {
                 downNodes.append(LossAlarm.FailedNode(node: record.id, failedAt: status.changedAt))
             }
         }
-        let withoutHeartbeat = Set(
+        let awaitingFirstHeartbeat = Set(
             view.state.members.map(\.id).filter { view.heartbeats[$0] == nil && view.detector.isLive($0) })
-        let change = alarm.step(downNodes: downNodes, nodeCount: total, withoutHeartbeat: withoutHeartbeat)
+        let change = alarm.step(downNodes: downNodes, nodeCount: total, awaitingFirstHeartbeat: awaitingFirstHeartbeat)
         saveAcknowledged()
         switch change {
         case .raised(let nodes):

@@ -182,7 +182,7 @@ struct RecoveryDrafter {
 
     /// Infers the policy that an operator set with `kv policy`, in case the controller's own record of it is lost. If
     /// the map's policy differs from that of the configuration file, it must have been set with that command. This
-    /// inference does not hold below cluster version 6, where the map has the policy with which the cluster was
+    /// inference does not hold below cluster level 6, where the map has the policy with which the cluster was
     /// created.
     private func inferredPolicy(in map: ClusterMap) -> ReplicationPolicy? {
         map.level >= ClusterLevel.quorums && map.policy != view.settings.policy ? map.policy : nil

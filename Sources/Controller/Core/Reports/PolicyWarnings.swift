@@ -1,7 +1,7 @@
 import Logging
 
-/// Logs a warning when the replication policy in the controller's or a node's configuration is not applied, for an
-/// operator who has edited the file and restarted. Each of the two warnings is logged once.
+/// Warns an operator who has edited a configuration file and restarted that its replication policy is not in effect.
+/// There is one warning for the controller's file and one for the nodes' files, and each is logged once.
 struct PolicyWarnings {
     private var wasLogged: (own: Bool, nodes: Bool) = (false, false)
 

@@ -1,7 +1,7 @@
 import KVDocuments
 import KVProtocols
 
-/// The progress of an upgrade to the newest cluster version.
+/// The progress of an upgrade to the newest cluster level.
 struct UpgradeStatus {
     let view: ClusterView
 
@@ -13,7 +13,7 @@ struct UpgradeStatus {
             waitingFor: level >= ClusterLevel.newest ? [] : membersBelow(ClusterLevel.newest))
     }
 
-    /// The names of members, except removed ones, that have not reported that they support the cluster version `level`.
+    /// The names of members, except removed ones, that have not reported that they support the cluster level `level`.
     func membersBelow(_ level: Int) -> [String] {
         view.state.members.filter { (view.heartbeats[$0.id]?.level ?? ClusterLevel.oldest) < level }.map(\.name)
     }

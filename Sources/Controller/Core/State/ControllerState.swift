@@ -2,10 +2,10 @@ import KVProtocols
 
 /// The controller's durable state, apart from the map and the events.
 struct ControllerState: Hashable, Sendable, Codable {
-    /// The data directory format that binaries of cluster version 5 read and write.
+    /// The data directory format that binaries of cluster level 5 read and write.
     static let oldestFormat = 1
 
-    /// The data directory format for a cluster version. From version 6 on, the format equals the version, so that an
+    /// The data directory format for a cluster level. From level 6 on, the format equals the level, so that an
     /// older binary rejects the data directory.
     static func format(level: Int) -> Int { level > ClusterLevel.oldest ? level : oldestFormat }
 

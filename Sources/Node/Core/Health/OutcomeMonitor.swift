@@ -5,8 +5,8 @@ import KVStorage
 /// Decides which failed requests are evidence of a fault, and attributes each such failure to a cause and to nodes. The
 /// monitor never sees successful requests, so it adds no work to them. Times are in milliseconds.
 ///
-/// A leader evaluates the operations that it has run, because only the leader can distinguish contention from slow
-/// replication. If the leader could not evaluate an operation, the node that forwarded the operation evaluates it.
+/// A leader classifies the failures of the operations that it ran, because only the leader can distinguish contention
+/// from slow replication. If the leader could not, the node that forwarded the operation classifies the failure.
 final class OutcomeMonitor {
     private typealias Blame = (cause: FailedRequests.Cause, nodes: [NodeID])
 
@@ -18,7 +18,8 @@ final class OutcomeMonitor {
     private static let minimumCommandTimeout: UInt64 = 1_400
     /// While commits are faster than this, a queue for one key is attributed to contention between its clients.
     private static let fastCommitMilliseconds: UInt64 = 1_000
-    /// While commits are slower than this, a full queue is not attributed to load.
+    /// If commits take at least this long, an `.overloaded` rejection is blamed on the awaited replicas. Otherwise it
+    /// counts as ordinary load.
     private static let stalledCommitMilliseconds: UInt64 = 5_000
 
     private let context: CoreContext
@@ -26,7 +27,7 @@ final class OutcomeMonitor {
     private let peers: Peers
     private let replicas: Replicas
     private var log = FailureLog()
-    /// The number of pending writes of each key. It is filled only while the node is failing overdue operations; see
+    /// The number of pending writes of each key. It is filled only while the node times out overdue operations; see
     /// `countPendingWrites`.
     private var pendingWriteCounts: [Key: Int] = [:]
 
@@ -51,8 +52,8 @@ final class OutcomeMonitor {
     /// Records an operation that was rejected, or whose outcome is unknown.
     /// - Parameter responder: the node that the outcome came from; `nil` if this node stopped waiting.
     func recordFailure(of pending: PendingOperation, _ outcome: Outcome, from responder: NodeID?) {
-        // Operations with this origin are deletes of expired keys, or barriers for listings and backups. All of them
-        // are retried.
+        // Internal reads are retried, so their failures do not count. They are barriers for listings and backups, or
+        // reads that delete an expired key.
         if case .internalRead = pending.origin { return }
         if context.now >= pending.deadline, hasShortTimeout(pending) { return }
         guard let blame = blame(for: pending, outcome, from: responder) else { return }
@@ -75,8 +76,8 @@ final class OutcomeMonitor {
     }
 
     /// Records a failure if the partition's commits are slow. Call this method regularly for a partition that runs a
-    /// `PartitionApplication`, such as Redis. The application's operations seldom fail, because they keep running after
-    /// its clients' commands have timed out.
+    /// `PartitionApplication`, such as Redis. `recordFailure` would miss slow commits there: a client's command times
+    /// out, but the operation behind it keeps running and usually succeeds.
     func checkCommits(in partition: PartitionID) {
         guard commitDelay(in: partition) >= Self.minimumCommandTimeout / 2 else { return }
         record(
@@ -124,7 +125,8 @@ final class OutcomeMonitor {
         case .forwarded(let node):
             guard isRemote, !peers.silentNodes.contains(node) else { return (.link, [node]) }
             // The leader normally counts the failure. But if this node first had to search for the leader, the
-            // remaining timeout may have been too short for the leader to count it.
+            // remaining timeout may have been too short for the leader to count it. `lastRejection` is `.timeout` until
+            // the first rejection.
             return pending.leaderlessSince != nil || pending.lastRejection != .timeout
                 ? blameMissingLeader(of: partition) : nil
         case .inStateMachine:

@@ -75,7 +75,7 @@ struct Proposals: Sendable {
         newestInFlightByKey[key].map { entries[position($0)].transactionRole != .released } ?? false
     }
 
-    /// The sequence number of each key's last retained proposal, excluding held writes. O(retained).
+    /// The sequence number of each key's last retained proposal, excluding withheld writes. O(retained).
     var lastSequenceByKey: [Key: UInt64] {
         var last: [Key: UInt64] = [:]
         for position in trimmedCount..<entries.count where entries[position].transactionRole != .withheld {

@@ -10,7 +10,7 @@ import KVProtocols
 ///
 /// Format 2 ends with the membership's quorum sizes, one byte each: the write and read sizes of the members, then those
 /// of the previous members. A missing size is 0. Only states with quorum sizes use format 2, so that binaries of
-/// cluster version 5 can read all other states.
+/// cluster level 5 can read all other states.
 enum PartitionStateCodec {
     private static let formatWithoutQuorumSizes: UInt8 = 1
     private static let formatWithQuorumSizes: UInt8 = 2

@@ -28,7 +28,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         /// Whether the latest batch completed a flush. Initially `false` unless the backend is idle, because a crash
         /// may have left a batch partly applied, and only the next complete flush repairs such a batch.
         var isBetweenFlushes: Bool
-        /// The cluster version whose formats the backend has been permitted to use.
+        /// The cluster level whose formats the backend has been permitted to use.
         var permittedClusterVersion = 0
     }
 
@@ -48,7 +48,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     ///     atomic, because a flush that was planned for this backend may reach the new backend.
     ///   - hasNoWriters: whether the caller guarantees that no flush is pending, and that none will begin before the
     ///     change is complete.
-    ///   - level: returns the cluster version (`ClusterLevel`) whose formats the data directory permits.
+    ///   - level: returns the cluster level (`ClusterLevel`) whose formats the data directory permits.
     init(_ backend: any StorageBackend, changesType: Bool, hasNoWriters: Bool, level: @escaping @Sendable () -> Int) {
         var capabilities = backend.capabilities
         if changesType { capabilities.atomicBatches = false }
@@ -141,7 +141,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         }
     }
 
-    /// Permits the backend to use newer formats if the cluster version has increased.
+    /// Permits the backend to use newer formats if the cluster level has increased.
     private func permitFormats() throws(StorageError) {
         let level = level()
         guard level > writeState.permittedClusterVersion else { return }

@@ -3,8 +3,8 @@ public import KVProtocols
 /// The content of a data directory's marker file, `.kv/backend`: the identity of the data, and the information that a
 /// binary needs to read the data.
 ///
-/// The first line contains a format number, which is the cluster version (`ClusterLevel`), except that cluster version
-/// 5 is written as 1. A binary that does not support the cluster version rejects the directory. Otherwise the binary
+/// The first line contains a format number, which is the cluster level (`ClusterLevel`), except that cluster level
+/// 5 is written as 1. A binary that does not support the cluster level rejects the directory. Otherwise the binary
 /// would mistake records in newer formats for corrupt ones, and repair them.
 struct DirectoryMarker: Hashable {
     var type: String
@@ -51,8 +51,8 @@ struct DirectoryMarker: Hashable {
 }
 
 extension DataDirectory {
-    /// Returns the highest cluster version whose formats the data in `path` may have. This takes no lock, because the
-    /// version never decreases.
+    /// Returns the highest cluster level whose formats the data in `path` may have. This takes no lock, because the
+    /// level never decreases.
     /// - Throws: `.io` if there is no marker, `.damaged` or `.foreign` if the marker can't be parsed.
     package static func level(of path: String) throws(StorageError) -> Int {
         try readMarker("\(canonicalPath(of: path))/.kv/\(backendMarkerName)", SystemDisk()).level
@@ -60,13 +60,13 @@ extension DataDirectory {
 }
 
 extension NodeStorage {
-    /// The highest cluster version whose formats may be written to the data directory. `raise(to:)` raises it.
+    /// The highest cluster level whose formats may be written to the data directory. `raise(to:)` raises it.
     public var level: Int { raisedLevel ?? directory.level }
 
-    /// Allows the formats of a higher cluster version, `level`, in the data directory. From then on, older binaries
+    /// Allows the formats of a higher cluster level, `level`, in the data directory. From then on, older binaries
     /// reject the directory. Blocks until the change is durable. Has no effect if the directory already has that
-    /// cluster version or a higher one.
-    /// - Throws: `.full`, `.readOnly`, `.io`. After an error, no data in that version's formats may be stored.
+    /// cluster level or a higher one.
+    /// - Throws: `.full`, `.readOnly`, `.io`. After an error, no data in that level's formats may be stored.
     public func raise(to level: Int) throws(StorageError) {
         guard level > self.level else { return }
         try directory.ballast.retryingOnFullDisk { () throws(StorageError) in

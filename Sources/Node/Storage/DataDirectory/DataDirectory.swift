@@ -16,7 +16,7 @@ public final class DataDirectory: Sendable {
     public let backendType: String
     /// A random number chosen when the directory was created.
     public let identity: UInt64
-    /// The cluster version that a binary had to support to read the data, as of when the directory was opened.
+    /// The cluster level that a binary had to support to read the data, as of when the directory was opened.
     public let level: Int
     /// Whether the directory had no data and was initialized when it was opened.
     public let isNew: Bool
@@ -106,7 +106,7 @@ public final class DataDirectory: Sendable {
 
     var currentMarker: DirectoryMarker { cachedMarker.locked { $0 } }
 
-    /// The directory's current cluster version. Unlike `level`, it includes any increase since the directory was
+    /// The directory's current cluster level. Unlike `level`, it includes any increase since the directory was
     /// opened.
     package var currentLevel: Int { currentMarker.level }
 

@@ -4,7 +4,7 @@ import KVProtocols
 ///
 /// A crash during a flush leaves digests that don't match their records. Recomputing those digests would erase the
 /// evidence of any record that the backend lost earlier, so a recomputed digest has to match the manifest. The manifest
-/// also reveals partition metadata that is missing or was reverted. It is written from cluster version 8 on.
+/// also reveals partition metadata that is missing or was reverted. It is written from cluster level 8 on.
 ///
 /// The encoding is little-endian: u8 format (1), u64 position, u64 digest seed; then for each partition that is not
 /// empty: u16 partition, u64 sum of the digest's buckets, u32 checksum of the state, u32 checksum of the transaction

@@ -8,9 +8,8 @@ extension ClusterLevel {
 
 /// Counts a database's keys for INFO, on demand and in the background, so that writes need not maintain a counter.
 ///
-/// All clients of a listener share one count, and its steps are paced by their cost. A client therefore cannot increase
-/// the leader's work beyond that rate, however often it sends INFO. Times are in milliseconds, and costs are in listed
-/// keys.
+/// All clients of a listener share one count. It runs in steps, which are limited to `costPerMillisecond` on average,
+/// however often clients send INFO. Times are in milliseconds. One unit of cost is the work of listing one key.
 package final class KeyCensus {
     typealias Enqueue = (Request, @escaping (Completion) -> Void) -> Void
 

@@ -18,7 +18,7 @@ final class Listeners {
         var patterns: [Bytes: Glob] = [:]
         var patternBytes = 0
         /// The position of the last request that changed `topics`.
-        var lastReport: Position = (0, 0)
+        var lastAnnouncement: Position = (0, 0)
         /// The events that the listener has not acknowledged. `acknowledgedCount` is the number of events before them.
         var events: [Event] = []
         var acknowledgedCount: UInt64 = 0
@@ -108,8 +108,8 @@ final class Listeners {
     /// same batch, because the delayed attempt may not run the whole batch.
     func subscribe(_ sender: UInt64, _ changes: [(topic: Topic, clients: Int)], at position: Position, now: UInt64) {
         let session = session(of: sender, now: now)
-        guard position >= session.lastReport else { return }
-        session.lastReport = position
+        guard position >= session.lastAnnouncement else { return }
+        session.lastAnnouncement = position
         for (topic, clients) in changes { setSubscribers(topic, count: clients, in: session) }
     }
 

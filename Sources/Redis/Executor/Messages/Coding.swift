@@ -2,8 +2,8 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-// The binary encodings of the messages between listeners and executors. They were introduced with cluster version 8.
-// Responses are also stored on disk in this encoding. Any addition needs a new tag and a new cluster version.
+// The binary encodings of the messages between listeners and executors. They were introduced with cluster level 8.
+// Responses are also stored on disk in this encoding. Any addition needs a new tag and a new cluster level.
 
 extension Bytes {
     fileprivate mutating func append(flag: Bool) { append(flag ? 1 : 0) }
@@ -166,7 +166,7 @@ extension ListenerMessage {
             bytes.appendCount(batch.maximumValueBytes)
             bytes.appendCount(batch.requests.count)
             for request in batch.requests { request.write(to: &bytes) }
-            // Since cluster version 9, the indexes of the requests with `wasInFlightAtLeaderFailure` follow.
+            // Since cluster level 9, the indexes of the requests with `wasInFlightAtLeaderFailure` follow.
             for (index, request) in batch.requests.enumerated() where request.wasInFlightAtLeaderFailure {
                 bytes.appendCount(index)
             }

@@ -29,14 +29,14 @@ struct RestoreTarget: Sendable {
         }
     }
 
-    /// The first cluster version whose nodes accept absolute expiry times and pause a Redis database during a restore.
+    /// The first cluster level whose nodes accept absolute expiry times and pause a Redis database during a restore.
     static let fullRestoreLevel: Int = 9
     private static let concurrency: Int = 32
 
     let client: CommandClient
     let store: StoreClient
     let clusterName: String
-    /// The cluster's backup capabilities; `nil` below cluster version 8.
+    /// The cluster's backup capabilities; `nil` below cluster level 8.
     let backupSupport: BackupSupport?
     let temporaryDirectory: String
     let options: TargetOptions

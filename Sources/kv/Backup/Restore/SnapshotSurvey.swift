@@ -14,7 +14,7 @@ final class SnapshotSurvey {
         var root: ImportEntry?
         var isCertainlyRedis = false
         var hasDependentRecords = false
-        /// Whether the database has a record that needs the cluster version `RestoreTarget.fullRestoreLevel`.
+        /// Whether the database has a record that needs the cluster level `RestoreTarget.fullRestoreLevel`.
         var needsFullRestoreLevel: Bool = false
         /// The database's largest record with the role `RedisRecord.Role.structure`.
         var largestStructureRecord: ValueSize?

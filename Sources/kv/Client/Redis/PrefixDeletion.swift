@@ -1,6 +1,7 @@
 import KVDocuments
 
-/// Deletes the keys with a prefix, without leaving part of a Redis collection behind or counting internal records.
+/// Deletes the keys that start with a prefix. Redis collections are deleted whole, and the reported count excludes
+/// their internal records.
 struct PrefixDeletion {
     private let reader: KeyReader
     private let databases: RedisDatabases
@@ -37,8 +38,9 @@ struct PrefixDeletion {
 
     private func request(_ prefix: String) -> PrefixRequest { PrefixRequest(reader: reader, prefix: prefix) }
 
-    /// Runs `body`, and returns `nil` if a partition cannot be listed. Full disks can cause that, and a prefix delete
-    /// is then the way to free space. If a partition is unavailable for any other reason, the delete itself fails.
+    /// Runs `body`, and returns `nil` if it fails with `noQuorum`. Listings can fail that way on full disks, where the
+    /// delete must still run to free space. Ignoring the error is safe: if the partition is really unavailable, the
+    /// delete that follows fails too.
     private func ignoringNoQuorum<Value>(_ body: () async throws -> Value) async throws -> Value? {
         do { return try await body() } catch let failure as CommandFailure where failure.code == .noQuorum {
             return nil

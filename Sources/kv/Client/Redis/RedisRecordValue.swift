@@ -39,7 +39,7 @@ enum RedisRecordValue {
     /// up to 0 if the tree is complete.
     static func linkChecksum(_ name: RedisRecordName, _ value: [UInt8]) -> (tree: UInt64, share: UInt64)? {
         if let page = name.page { return (page.tree, StoredLinks.linkChecksum(ofPage: page.number, value) ?? 1) }
-        return tree(ofHead: value).map { ($0, StoredLinks.linkChecksum(ofHead: value) ?? 1) }
+        return treeID(ofHead: value).map { ($0, StoredLinks.linkChecksum(ofHead: value) ?? 1) }
     }
 
     private static func layout(_ name: RedisRecordName) -> KeyLayout? {

@@ -66,7 +66,7 @@ struct RedisWriteGuard: Sendable {
     private func fetchLargeCollectionHead(_ key: String) async throws -> (tree: UInt64, version: String)? {
         do {
             guard let entry = try await reader.get(key) else { return nil }
-            return entry.bytes.flatMap(RedisRecordValue.tree).map { ($0, entry.version) }
+            return entry.bytes.flatMap(RedisRecordValue.treeID).map { ($0, entry.version) }
         } catch let failure as CommandFailure where ["storage_failed", "damaged"].contains(failure.problemCode) {
             // Allow the write, because overwriting is the only way to replace a record that has no intact replica.
             return nil

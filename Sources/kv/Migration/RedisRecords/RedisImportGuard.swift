@@ -81,7 +81,7 @@ struct RedisImportGuard: ImportSource {
         let value: [UInt8]? = try await retrying { [databases] in
             try await databases.reader.get(entry.key.description)?.bytes
         }
-        guard value.flatMap(RedisRecordValue.tree) != nil else { return nil }
+        guard value.flatMap(RedisRecordValue.treeID) != nil else { return nil }
         return "it would replace a large Redis collection without freeing its pages. Delete that with `kv del` first"
     }
 

@@ -27,7 +27,7 @@ final class EntryStream {
 
     /// Opens a stream for a command that needs consumer groups or the extended metadata. Throws if the stream cannot
     /// have them yet, because they require cluster level 9.
-    convenience init(requiringGroupSupport key: Bytes, _ context: CommandContext) throws {
+    convenience init(forGroupsAt key: Bytes, _ context: CommandContext) throws {
         try self.init(key, context)
         guard !metadata.isExtended else { return }
         throw CommandError(
