@@ -180,12 +180,12 @@ public struct SimulatedStore: ReplicaStore {
     public mutating func syncAll() { sync(upTo: appended) }
 
     /// Corrupts the key's stored record: only its value, or its header too.
-    public mutating func corruption(_ key: Key, wholly: Bool) {
+    public mutating func corrupt(_ key: Key, wholly: Bool) {
         if spoil(key, wholly ? .whole : .value), wholly { reported.insert(key) }
     }
 
     /// Corrupts the transaction record, if there is one. Writing a new one repairs it.
-    mutating func corruptionRegister() {
+    mutating func corruptRegister() {
         guard disk.register != nil, visible.register == disk.register else { return }
         disk.isRegisterCorrupt = true
         visible.isRegisterCorrupt = true

@@ -123,7 +123,7 @@ extension World {
     }
 
     /// Checks the history. Long histories are checked by their versions only.
-    func judge() {
+    func checkHistory() {
         let verdict = HistoryCheck(calls, searchLimit: 120)
         for found in verdict.violations { violation(found.property, found.text) }
         report.metrics.undecided += verdict.undecided

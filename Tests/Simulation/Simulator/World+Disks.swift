@@ -4,13 +4,13 @@ import KVReplication
 /// Disk faults.
 extension World {
     /// Makes a node's transaction record unreadable after a restart, while other members still have it.
-    func corruptionRegisterSometimes(_ node: NodeID) {
+    func corruptRegisterSometimes(_ node: NodeID) {
         guard options.weather == .transactions, profile.policy.write > 1, nodes[index(node)].process == nil,
             [published.members, published.previous ?? published.members].allSatisfy({ $0.count > 1 }),
             random.chance(0.1),
             nodes.allSatisfy({ !$0.turn.store.visible.isRegisterCorrupt && !$0.turn.store.disk.isRegisterCorrupt })
         else { return }
-        nodes[index(node)].turn.store.corruptionRegister()
+        nodes[index(node)].turn.store.corruptRegister()
     }
 
     /// Fails a sync. No message that waits for it is ever sent, and the process halts until it is restarted after a
@@ -32,7 +32,7 @@ extension World {
         note("\(node)'s disk is full\(isStuck ? " to the brim" : "")")
         nodes[place].fullUntil = max(now + random.below(2_000_000), nodes[place].fullUntil)
         if isStuck { nodes[place].stuckUntil = nodes[place].fullUntil }
-        tellOfFullDisk(node)
+        reportFullDisk(node)
     }
 
     /// Disks are rarely full together, so with some seeds a full node believes that they all are.
@@ -41,14 +41,14 @@ extension World {
         return nodes.compactMap { $0.fullUntil > now ? $0.id : nil }
     }
 
-    func tellOfFullDisk(_ node: NodeID) {
+    func reportFullDisk(_ node: NodeID) {
         let boot = nodes[index(node)].boot
         queue.schedule(.disk(node, boot: boot, isFull: true), at: now)
         queue.schedule(.disk(node, boot: boot, isFull: false), at: nodes[index(node)].fullUntil)
     }
 
     /// Corrupts one record of one node at a time, because more could be a loss that no replication survives.
-    func corruption(_ node: NodeID) {
+    func corrupt(_ node: NodeID) {
         guard lostNode == nil, hasRedundancy else { return }
         if let corruptNode, nodes[index(corruptNode)].turn.store.hasCorruptRecord || corruptNode != node { return }
         let key = random.pick(profile.keys)

@@ -31,7 +31,7 @@ extension World {
         case .fullDisk:
             fillDisk(node)
         case .failedSync: failSync(node)
-        case .damage: corruption(node)
+        case .damage: corrupt(node)
         case .hideRecord, .revertRecord: falsify(node, isReverting: kind == .revertRecord)
         case .loseState: loseState(node)
         case .replaceDisk: replaceDisk(node)

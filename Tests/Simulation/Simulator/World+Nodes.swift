@@ -105,7 +105,7 @@ extension World {
             transfersLogs: seed % 2 != 0, sendsApply: seed % 3 != 0)
         note("\(id) starts")
         queue.schedule(.tick(id, boot: node.boot), at: now + random.below(50_000))
-        if node.fullUntil > now { tellOfFullDisk(id) }
+        if node.fullUntil > now { reportFullDisk(id) }
         // On every second boot, claims that no client is waiting. The leader then sends members their missing records
         // concurrently.
         if node.boot % 2 == 0 { step(id, .repair(isAllowed: true, hasNoClientLoad: true)) }

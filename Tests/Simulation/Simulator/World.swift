@@ -106,7 +106,7 @@ final class World {
             handle(event)
         }
         if report.violations.isEmpty, options.mode == .liveness { becomeCalm() }
-        judge()
+        checkHistory()
         report.metrics.simulated = now
         report.hash = hash.value
         report.story = story.suffix(options.storyLength).map { $0 }
@@ -177,7 +177,7 @@ final class World {
         case .controllerRestart(let map): restartController(map)
         case .restart(let node):
             if nodes[index(node)].isFailed { crash(node) }
-            corruptionRegisterSometimes(node)
+            corruptRegisterSometimes(node)
             if nodes[index(node)].process == nil { start(node) }
         case .breakdown(let node): breakDown(node)
         case .heal: heal()

@@ -46,7 +46,7 @@ struct RunCommand {
             for _ in 0..<jobs { begin() }
             for await report in group {
                 summary.add(report)
-                if !report.violations.isEmpty { tell(report) }
+                if !report.violations.isEmpty { printFailure(report) }
                 begin()
             }
         }
@@ -54,7 +54,7 @@ struct RunCommand {
         return summary.exitCode
     }
 
-    private func tell(_ report: Simulation.Report) {
+    private func printFailure(_ report: Simulation.Report) {
         print("seed \(report.seed) FAILED")
         for violation in report.violations { print("  \(violation)") }
         print("  to see how: kv-sim replay \(report.seed)\(flags.text)")

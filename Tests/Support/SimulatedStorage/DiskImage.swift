@@ -105,7 +105,7 @@ struct DiskImage {
     }
 
     /// Silently changes the bytes of a file.
-    mutating func corruption(_ path: String, _ body: (inout [UInt8]) -> Void) {
+    mutating func corrupt(_ path: String, _ body: (inout [UInt8]) -> Void) {
         guard let id = id(of: path), var content = contents[id] else { return }
         body(&content.disk)
         content.cached = content.disk

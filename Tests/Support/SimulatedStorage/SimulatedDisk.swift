@@ -222,8 +222,8 @@ final class SimulatedDisk: StorageDisk {
         state.withLock { $0 = State(image: image, calls: $0.calls, syncs: $0.syncs, writes: $0.writes) }
     }
 
-    func corruption(_ path: String, _ body: (inout [UInt8]) -> Void) {
-        state.withLock { $0.image.corruption(path, body) }
+    func corrupt(_ path: String, _ body: (inout [UInt8]) -> Void) {
+        state.withLock { $0.image.corrupt(path, body) }
     }
 }
 

@@ -4,7 +4,7 @@ import Testing
 
 /// Data directories that are corrupted while their node is stopped.
 @Suite struct CorruptionTests {
-    private func corruption(_ backend: String, of node: String, in cluster: Cluster) throws {
+    private func corrupt(_ backend: String, of node: String, in cluster: Cluster) throws {
         let directory = "\(cluster.directory)/data/\(node)"
         // Without these files nothing can be trusted. A node has state only for its own partitions.
         let path =
@@ -33,7 +33,7 @@ import Testing
             let log = WriteLog()
             for index in 0..<60 { #expect(await log.put("key-\(index)", "kept", to: cluster.node("worker2")) == 200) }
             #expect(await cluster.stop("worker1") == 0)
-            try corruption(backend, of: "worker1", in: cluster)
+            try corrupt(backend, of: "worker1", in: cluster)
             try cluster.start("worker1")
             let data = "\(cluster.directory)/data/worker1"
             try await eventually("the damaged data is set aside") {
@@ -54,7 +54,7 @@ import Testing
             let log = WriteLog()
             for index in 0..<40 { #expect(await log.put("key-\(index)", "kept", to: cluster.node("worker2")) == 200) }
             for name in cluster.nodes { #expect(await cluster.stop(name) == 0) }
-            try corruption("file", of: "worker1", in: cluster)
+            try corrupt("file", of: "worker1", in: cluster)
             let data = "\(cluster.directory)/data/worker1"
             let before = try FileManager.default.contentsOfDirectory(atPath: data).sorted()
             let result = try await cluster.failing("node", "--name", "worker1", "--config", cluster.configuration)
@@ -72,7 +72,7 @@ import Testing
         try await Cluster.with(settings) { cluster in
             #expect(try await cluster.node("worker1").put("key", "value").status == 200)
             #expect(await cluster.stop("worker1") == 0)
-            try corruption("lmdb", of: "worker1", in: cluster)
+            try corrupt("lmdb", of: "worker1", in: cluster)
             let result = try await cluster.failing("node", "--name", "worker1", "--config", cluster.configuration)
             #expect(result.status == 1 && result.errors.contains("corrupt"), "\(result.errors)")
             let kept = try FileManager.default.contentsOfDirectory(atPath: "\(cluster.directory)/data/worker1")

@@ -29,7 +29,7 @@ import Testing
                 throw error
             }
             #expect(await up.stop(SIGTERM) == 0)
-            try tellsNoSecret(cluster)
+            try expectNoLeakedSecret(cluster)
         }
     }
 
@@ -78,7 +78,7 @@ import Testing
     }
 
     /// Tokens appear only in the files meant for them, and not in any log or record.
-    private func tellsNoSecret(_ cluster: Cluster) throws {
+    private func expectNoLeakedSecret(_ cluster: Cluster) throws {
         let secret = Data(try secret(cluster).split(separator: ".")[1].utf8)
         let files = try #require(FileManager.default.enumerator(atPath: cluster.directory))
         var count = 0

@@ -62,7 +62,7 @@ import Testing
     private func send(_ text: String) throws { try channel.writeInbound(ByteBuffer(string: text)) }
 
     /// Sends the response that the general path would send.
-    private func responseGenerally() throws {
+    private func respondOnGeneralPath() throws {
         try channel.writeOutbound(HTTPServerResponsePart.head(HTTPResponseHead(version: .http1_1, status: .ok)))
         try channel.writeOutbound(HTTPServerResponsePart.end(nil))
     }
@@ -82,7 +82,7 @@ import Testing
 
     @Test func `requests after one that closes the connection are not processed`() throws {
         try send("GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
-        try responseGenerally()
+        try respondOnGeneralPath()
         // The parser rejects the request, and the fast path is not consulted.
         _ = try? send("PUT /kv/b HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nv")
         #expect(responder.count == 0)
@@ -91,13 +91,13 @@ import Testing
     @Test func `the fast path resumes after a request on the general path`() throws {
         try send("GET /livez HTTP/1.1\r\nHost: x\r\n\r\nGET /kv/a HTTP/1.1\r\nHost: x\r\n\r\n")
         #expect(responder.count == 0, "the general path still owes an answer, and gets the next request too")
-        try responseGenerally()
-        try responseGenerally()
+        try respondOnGeneralPath()
+        try respondOnGeneralPath()
         try send("GET /kv/a HTTP/1.1\r\nHost: x\r\n\r\n")
         #expect(responder.count == 1)
         responder.release(PreparedResponse(.noContent))
         try send("POST /keys HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n")
-        try responseGenerally()
+        try respondOnGeneralPath()
         try send("GET /kv/a HTTP/1.1\r\nHost: x\r\n\r\n")
         #expect(responder.count == 1, "who sends what only the parser delimits stays with it")
     }

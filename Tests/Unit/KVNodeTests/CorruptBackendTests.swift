@@ -47,7 +47,7 @@ import Testing
     }
 
     /// Starts `count` nodes, writes keys, and corrupts the first node's backend.
-    private func corruption(_ count: Int) async throws -> (TestCluster, [TestCluster.Member]) {
+    private func startCorruptedCluster(_ count: Int) async throws -> (TestCluster, [TestCluster.Member]) {
         let cluster = try TestCluster(nodes: count, failAfter: 60_000, replaceAfter: 60_000)
         let wrapped = Mutex<CorruptibleBackend?>(nil)
         var members = [
@@ -79,14 +79,14 @@ import Testing
     }
 
     @Test func otherNodesTakeOverLeadershipAndWritesFromACorruptNode() async throws {
-        let (cluster, members) = try await corruption(3)
+        let (cluster, members) = try await startCorruptedCluster(3)
         try await eventually("others lead") { await members[0].node.status().leading == 0 }
         for index in 0..<16 { #expect(try await isWritten("key-\(index)", at: members[0].node)) }
         try await end(cluster, members)
     }
 
     @Test func aCorruptSingleNodeServesReadsAndRejectsWrites() async throws {
-        let (cluster, members) = try await corruption(1)
+        let (cluster, members) = try await startCorruptedCluster(1)
         for index in 1..<16 {
             let result = await members[0].node.execute(.get(try Key("key-\(index)")), timeoutMilliseconds: 5_000)
             guard case .value = result.outcome else {

@@ -80,7 +80,7 @@ import Testing
         for index in responses.indices {
             var message = index % 4 == 0 ? Self.poll : Self.batch
             (message.database, message.sender) = ("test", UInt64(index % 8))
-            partition.application.receive(Self.corruption(message.encoded, &random), isLocal: false) {
+            partition.application.receive(Self.corrupted(message.encoded, &random), isLocal: false) {
                 responses[index] += 1
                 if $0 == .rejected(.failed) { rejections += 1 }
             }
@@ -97,11 +97,11 @@ import Testing
     @Test func corruptResponsesDecodeToSomethingStableOrAreRejected() throws {
         var (random, accepted) = (SplitMix64(seed: 2), 0)
         for _ in 0..<3_000 {
-            if let responses = try? Response.list(from: Self.corruption(Self.encode(Self.responses), &random)) {
+            if let responses = try? Response.list(from: Self.corrupted(Self.encode(Self.responses), &random)) {
                 accepted += 1
                 #expect(try Response.list(from: Self.encode(responses)) == responses)
             }
-            if let news = try? PollReply(decoding: Self.corruption(Self.news.encoded, &random)) {
+            if let news = try? PollReply(decoding: Self.corrupted(Self.news.encoded, &random)) {
                 #expect(try PollReply(decoding: news.encoded).events == news.events)
             }
         }
@@ -109,7 +109,7 @@ import Testing
     }
 
     /// Replaces a few bytes with random ones, or with the largest number.
-    private static func corruption(_ original: Bytes, _ random: inout SplitMix64) -> Bytes {
+    private static func corrupted(_ original: Bytes, _ random: inout SplitMix64) -> Bytes {
         var bytes = original
         for _ in 0...random.next() % 3 {
             let index = Int(random.next() % UInt64(bytes.count))

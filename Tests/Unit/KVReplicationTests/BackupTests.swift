@@ -211,7 +211,7 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
     }
 
     @Test func `the scan waits for the repair of a corrupt record`() {
-        script.stores[NodeID(1)]?.corruption(key(50), wholly: false)
+        script.stores[NodeID(1)]?.corrupt(key(50), wholly: false)
         let download = Download(script)
         let result = download.finish { if let key = download.corrupt { script.step(NodeID(1), .corruptRecord(key)) } }
         #expect(result == original)

@@ -33,7 +33,7 @@ import Testing
         let second = script.ask(.put(x, "second"), at: NodeID(1))
         script.settle()
         #expect(script.responses[second]?.version != nil)
-        script.stores[NodeID(2)]?.corruption(x, wholly: true)
+        script.stores[NodeID(2)]?.corrupt(x, wholly: true)
         script.loses = { parcel in
             if case .accept(_, let record) = parcel.outgoing.message, record.version.sequence == 1 { accepts += 1 }
             return parcel.outgoing.to == NodeID(3)
@@ -65,7 +65,7 @@ import Testing
         _ = script.ask(.put(x, "second"), at: NodeID(1))
         script.settle()
         #expect(script.record(x, on: 2)?.value == Array("second".utf8))
-        script.stores[NodeID(2)]?.corruption(x, wholly: true)
+        script.stores[NodeID(2)]?.corrupt(x, wholly: true)
         script.loses = { _ in true }
         if let late {
             script.step(NodeID(2), .message(from: NodeID(1), late.outgoing.header, late.outgoing.message))

@@ -63,8 +63,8 @@ extension Script {
     @Test func `two replicas that are corrupt in different keys are rebuilt from the third`() {
         let script = Script.verifying()
         for key in [x, y] { script.ask(.put(key, "kept")) }
-        script.stores[NodeID(1)]?.corruption(x, wholly: true)
-        script.stores[NodeID(2)]?.corruption(y, wholly: true)
+        script.stores[NodeID(1)]?.corrupt(x, wholly: true)
+        script.stores[NodeID(2)]?.corrupt(y, wholly: true)
         for node in script.nodes { script.step(node, .beginIntegrityCheck(isUrgent: true)) }
         script.run(milliseconds: 5_000)
         #expect([1, 2, 3].filter(script.isQuarantined) == [1, 2])

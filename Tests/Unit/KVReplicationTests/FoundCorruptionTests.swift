@@ -21,7 +21,7 @@ import Testing
     func `a leader that finds its record corrupt fetches it from its peers immediately`(wholly: Bool) throws {
         let script = script()
         let version = try #require(script.record(x, on: 1)?.version)
-        script.stores[NodeID(1)]?.corruption(x, wholly: wholly)
+        script.stores[NodeID(1)]?.corrupt(x, wholly: wholly)
         #expect(!isWhole(script, 1))
         script.step(NodeID(1), .corruptRecord(x))
         script.settle()
@@ -44,7 +44,7 @@ import Testing
 
     @Test func `a member that finds its record corrupt is brought up to date by its leader's next comparison`() {
         let script = script()
-        script.stores[NodeID(2)]?.corruption(x, wholly: false)
+        script.stores[NodeID(2)]?.corrupt(x, wholly: false)
         script.stores[NodeID(2)]?.scrub()
         script.step(NodeID(2), .corruptRecord(x))
         #expect(script.bag.isEmpty, "a member says nothing by itself")
@@ -55,7 +55,7 @@ import Testing
 
     @Test func `a leader with a corrupt record serves intact records while it waits for its peers`() {
         let script = script()
-        script.stores[NodeID(1)]?.corruption(x, wholly: false)
+        script.stores[NodeID(1)]?.corrupt(x, wholly: false)
         script.loses = { $0.outgoing.message.isAboutRecords }
         script.step(NodeID(1), .corruptRecord(x))
         script.run(milliseconds: 500)
@@ -72,7 +72,7 @@ import Testing
 
     @Test func `a repeated corruption report sends no duplicate queries`() {
         let script = script()
-        script.stores[NodeID(1)]?.corruption(x, wholly: false)
+        script.stores[NodeID(1)]?.corrupt(x, wholly: false)
         script.step(NodeID(1), .corruptRecord(x))
         let asked = script.bag.count
         #expect(asked == 2)
@@ -82,7 +82,7 @@ import Testing
 
     @Test func `a corrupt record that has since been overwritten is not requested from peers`() {
         let script = script()
-        script.stores[NodeID(1)]?.corruption(x, wholly: false)
+        script.stores[NodeID(1)]?.corrupt(x, wholly: false)
         _ = script.ask(.put(x, "newer"), at: NodeID(1))
         let sent = script.bag.count
         script.step(NodeID(1), .corruptRecord(x))
@@ -93,7 +93,7 @@ import Testing
 
     @Test func `a single member sends no queries for a corrupt record`() {
         let script = script(members: [1])
-        script.stores[NodeID(1)]?.corruption(x, wholly: false)
+        script.stores[NodeID(1)]?.corrupt(x, wholly: false)
         script.step(NodeID(1), .corruptRecord(x))
         script.step(NodeID(1), .turnEnd)
         #expect(script.bag.isEmpty)

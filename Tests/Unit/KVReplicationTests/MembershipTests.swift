@@ -245,7 +245,7 @@ import Testing
         let script = Script()
         script.elect()
         script.ask(.put(x, "a"))
-        script.stores[NodeID(1)]?.corruption(x, wholly: wholly)
+        script.stores[NodeID(1)]?.corrupt(x, wholly: wholly)
         #expect(script.ask(.get(x))?.text == "a")
         #expect(script.record(x, on: 1)?.value == Array("a".utf8))
     }
@@ -262,7 +262,7 @@ import Testing
         let script = Script(settings: settings)
         script.elect()
         script.ask(.put(x, "a"))
-        script.stores[NodeID(1)]?.corruption(x, wholly: true)
+        script.stores[NodeID(1)]?.corrupt(x, wholly: true)
         var early: [Script.Parcel] = []
         script.loses = { parcel in
             if isKnown(parcel) { early.append(parcel) }
@@ -273,7 +273,7 @@ import Testing
         #expect(script.ask(.put(x, "b"))?.version != nil)
         // More than the last changes, which are remembered in any case.
         for number in 0..<(recentChanges == 0 ? 70 : 0) { script.ask(.put(RecentTests.key(number), "v")) }
-        script.stores[NodeID(1)]?.corruption(x, wholly: true)
+        script.stores[NodeID(1)]?.corrupt(x, wholly: true)
         script.loses = isKnown
         let read = script.ask(.get(x), at: NodeID(1))
         script.settle()
@@ -293,7 +293,7 @@ import Testing
         script.ask(.put(x, "a"))
         // Nodes 1 and 2 hold the key. With node 1 gone and node 2's record corrupt, no member may report it as absent.
         script.crash(NodeID(1))
-        script.stores[NodeID(2)]?.corruption(x, wholly: true)
+        script.stores[NodeID(2)]?.corrupt(x, wholly: true)
         script.loses = { _ in false }
         script.run(milliseconds: 3_000)
         let leader = script.leader ?? NodeID(2)

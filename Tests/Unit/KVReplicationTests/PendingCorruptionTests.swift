@@ -10,7 +10,7 @@ import Testing
         script.elect()
         #expect(script.ask(.put(x, "gone"))?.version != nil)
         #expect(script.ask(.put(y, "other"))?.version != nil)
-        script.stores[NodeID(1)]?.corruption(x, wholly: false)
+        script.stores[NodeID(1)]?.corrupt(x, wholly: false)
         let waiting = script.ask(.get(x), at: NodeID(1))
         script.settle()
         #expect(script.responses[waiting] == nil)

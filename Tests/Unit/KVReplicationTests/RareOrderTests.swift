@@ -251,7 +251,7 @@ import Testing
         script.isolate(2)
         #expect(script.ask(.put(x, "new"))?.version != nil)
         script.crash(NodeID(3))
-        script.stores[NodeID(1)]?.corruption(x, wholly: false)
+        script.stores[NodeID(1)]?.corrupt(x, wholly: false)
         script.stores[NodeID(1)]?.scrub()
         script.loses = { _ in false }
         script.handOver(to: 2)

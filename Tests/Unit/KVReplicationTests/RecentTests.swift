@@ -251,8 +251,8 @@ import Testing
         let script = Self.filled(30)
         let written = (0..<4).map { Self.key($0) }
         Self.die(script, writing: written)
-        script.stores[NodeID(3)]?.corruption(Self.key(1), wholly: wholly)
-        script.stores[NodeID(2)]?.corruption(Self.key(25), wholly: false)
+        script.stores[NodeID(3)]?.corrupt(Self.key(1), wholly: wholly)
+        script.stores[NodeID(2)]?.corrupt(Self.key(25), wholly: false)
         script.run(milliseconds: 600)
         Self.revive(script, 1)
         script.run(milliseconds: 4_000)

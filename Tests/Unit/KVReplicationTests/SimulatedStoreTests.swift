@@ -52,7 +52,7 @@ import KVSimulator
         var store = store()
         store.put(key, record(1), replacing: .absent)
         store.syncAll()
-        store.corruption(key, wholly: true)
+        store.corrupt(key, wholly: true)
         store.put(key, record(2), replacing: .corrupt)
         #expect(store.hasCorruptRecord)
         store.crash(keeping: 0)

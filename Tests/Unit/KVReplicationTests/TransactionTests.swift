@@ -133,7 +133,7 @@ import Testing
         script.elect()
         script.ask(.transact(if: [], [(x, "1"), (y, "1")]))
         script.run(milliseconds: 2_000)
-        script.stores[NodeID(3)]?.corruptionRegister()
+        script.stores[NodeID(3)]?.corruptRegister()
         #expect(script.stores[NodeID(3)]?.register == .corrupt)
         script.handOver(to: 2)
         script.run(milliseconds: 2_000)
@@ -168,7 +168,7 @@ import Testing
         script.loses = { $0.outgoing.to == NodeID(2) && ($0.register != nil || $0.proposes()) || $0.proposes(y) }
         #expect(script.ask(.transact(if: [], [(x, "1"), (y, "1")]))?.holds == true)
         script.loses = { _ in false }
-        script.stores[NodeID(3)]?.corruptionRegister()
+        script.stores[NodeID(3)]?.corruptRegister()
         script.replaceLeader(1, by: 2)
         let read = script.ask(.read([x, y]), at: NodeID(2))
         let write = script.ask(.put(z, "1"), at: NodeID(2))

@@ -47,7 +47,7 @@ import Testing
             for offset in 0...min(last + 16, bytes.count - 1) where !(80..<SegmentHeader.length).contains(offset) {
                 var image = fixture.image
                 let bit = UInt8(1) << UInt8.random(in: 0..<8, using: &randomness)
-                image.corruption(path) { $0[offset] ^= bit }
+                image.corrupt(path) { $0[offset] ^= bit }
                 states += 1
                 do {
                     let found = try fixture.open(image, from: fixture.settled)
@@ -72,9 +72,9 @@ import Testing
             #expect { try fixture.open(image, from: 0) } throws: { ($0 as? StorageError)?.code == .damaged }
         }
         var image = fixture.image
-        image.corruption(last) { $0 = Array($0.prefix(SegmentHeader.length)) }
+        image.corrupt(last) { $0 = Array($0.prefix(SegmentHeader.length)) }
         #expect { try fixture.open(image, from: 0) } throws: { "\($0)".contains("truncated") }
-        image.corruption(last) { $0 = [] }
+        image.corrupt(last) { $0 = [] }
         #expect { try fixture.open(image, from: 0) } throws: { ($0 as? StorageError)?.code == .damaged }
     }
 

@@ -151,7 +151,7 @@ import Testing
         try Self.write(journal, Self.frames(from: 1, [2]))
         try Self.write(journal, Self.frames(from: 3, [2]))
         let end = SegmentHeader.length + 2 * Self.frames(from: 1, [2])[0].paddedLength
-        files.corruptionSegment(1) { $0[end - 10] ^= 1 }
+        files.corruptSegment(1) { $0[end - 10] ^= 1 }
         let found = try Self.recover(files)
         #expect(found.recovery.lastPosition == 2)
         #expect(found.values.count == 2)
@@ -161,7 +161,7 @@ import Testing
         let files = SimulatedDisk.withJournal()
         let journal = try Self.open(files)
         for first in [UInt64(1), 3, 5] { try Self.write(journal, Self.frames(from: first, [2])) }
-        files.corruptionSegment(1) { $0[SegmentHeader.length + 40] ^= 1 }
+        files.corruptSegment(1) { $0[SegmentHeader.length + 40] ^= 1 }
         #expect { try Self.recover(files) } throws: { ($0 as? StorageError)?.code == .damaged }
     }
 
@@ -171,7 +171,7 @@ import Testing
         for first in stride(from: UInt64(1), through: 91, by: 10) {
             try Self.write(journal, Self.frames(from: first, [10], padding: 100))
         }
-        files.corruptionSegment(1) { $0[SegmentHeader.length + 40] ^= 1 }
+        files.corruptSegment(1) { $0[SegmentHeader.length + 40] ^= 1 }
         #expect { try Self.recover(files) } throws: { ($0 as? StorageError)?.code == .damaged }
         #expect(try Self.recover(files, applied: 80).values.count == 20)
     }
@@ -212,7 +212,7 @@ import Testing
         for (number, count) in [(UInt64(1), 2), (2, 0)] {
             let use = SegmentHeader(directoryID: 7, number: number, firstPosition: 1, fileLength: Self.segmentBytes)
             let bytes = Array(frame.seal(salt: use.salt, durable: 0))
-            files.corruptionSegment(1) {
+            files.corruptSegment(1) {
                 $0.replaceSubrange(SegmentHeader.length..<SegmentHeader.length + bytes.count, with: bytes)
             }
             #expect(try Self.recover(files).values.count == count)
@@ -271,7 +271,7 @@ import Testing
             let files = SimulatedDisk.withJournal()
             let journal = try Self.open(files)
             try Self.write(journal, Self.frames(from: 1, [2]))
-            files.corruptionSegment(1) { $0.replaceSubrange(0..<SegmentHeader.length, with: header.bytes) }
+            files.corruptSegment(1) { $0.replaceSubrange(0..<SegmentHeader.length, with: header.bytes) }
             #expect { try Self.recover(files) } throws: { ($0 as? StorageError)?.code == .damaged }
         }
     }
@@ -282,7 +282,7 @@ import Testing
             let files = SimulatedDisk.withJournal()
             let journal = try Self.open(files)
             for first in [UInt64(1), 3, 5] { try Self.write(journal, Self.frames(from: first, [2])) }
-            files.corruptionSegment(1) { bytes in
+            files.corruptSegment(1) { bytes in
                 for _ in 0..<3 {
                     let index = Int.random(in: 0..<SegmentHeader.length + 256, using: &randomness)
                     bytes[index] = UInt8.random(in: 0...255, using: &randomness)

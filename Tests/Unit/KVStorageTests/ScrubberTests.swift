@@ -27,7 +27,7 @@ import Testing
         try backend.apply([.put(PartitionID(UInt16(partition)), key, record(key, 1, value))])
     }
 
-    private func corruption(_ name: String) throws {
+    private func corrupt(_ name: String) throws {
         let key = try key(name)
         backend.state.withLock { _ = $0.corrupt.insert(key) }
     }
@@ -44,8 +44,8 @@ import Testing
 
     @Test(arguments: 0..<4)
     func `corruption in a record that no client reads is found within one pass`(first: Int) throws {
-        try corruption("k7")
-        try corruption("k20")
+        try corrupt("k7")
+        try corrupt("k20")
         var scrubber = scrubber(first: first)
         let clock = ManualClock()
         clock.finishPass(&scrubber)
@@ -125,7 +125,7 @@ import Testing
     }
 
     @Test func `an unreadable page is split to isolate the bad record, and the scan continues`() throws {
-        try corruption("k31")
+        try corrupt("k31")
         let bad = try key("k16")
         let moving = MovingBackend(backend)
         moving.failure.withLock { hook in
@@ -139,7 +139,7 @@ import Testing
     }
 
     @Test func `a partition that can't be read to its end is reported, and the others are read`() throws {
-        try corruption("k31")
+        try corrupt("k31")
         let bad = try key("k16")
         let moving = MovingBackend(backend)
         moving.failure.withLock { hook in

@@ -12,7 +12,7 @@ extension SimulatedDisk {
 
     var journal: JournalDirectory { JournalDirectory(disk: self, path: "/journal") }
 
-    func corruptionSegment(_ number: UInt64, _ body: (inout [UInt8]) -> Void) {
-        corruption("/journal/segment-\(hexadecimal(number))", body)
+    func corruptSegment(_ number: UInt64, _ body: (inout [UInt8]) -> Void) {
+        corrupt("/journal/segment-\(hexadecimal(number))", body)
     }
 }

@@ -9,7 +9,7 @@ import Testing
 @Suite(.timeLimit(.minutes(1))) struct PeerGreetingTests {
     /// Starts node 2, which knows node 1 with incarnation 1 and boot 5. Sends it a greeting, and checks that it is
     /// rejected for `reason`.
-    private func resolution(to greeting: ByteBuffer, rejected reason: String) async throws {
+    private func expectRejection(of greeting: ByteBuffer, reason: String) async throws {
         try await withGroup { group in
             let node = TestNode(2, group: group)
             node.network.update(peers: [TestNode.unreachable(1, boot: 5)])
@@ -24,31 +24,32 @@ import Testing
     }
 
     @Test func `a peer from another cluster is rejected`() async throws {
-        try await resolution(to: hello(from: 1, to: 2, cluster: 8, boot: 5), rejected: "another cluster")
+        try await expectRejection(of: hello(from: 1, to: 2, cluster: 8, boot: 5), reason: "another cluster")
     }
 
     @Test func `a peer with another incarnation is rejected`() async throws {
-        try await resolution(to: hello(from: 1, to: 2, incarnation: 2, boot: 5), rejected: "a different data directory")
+        try await expectRejection(
+            of: hello(from: 1, to: 2, incarnation: 2, boot: 5), reason: "a different data directory")
     }
 
     @Test func `a boot counter lower than the one in the peer list is rejected`() async throws {
-        try await resolution(to: hello(from: 1, to: 2, boot: 4), rejected: "rolled back")
+        try await expectRejection(of: hello(from: 1, to: 2, boot: 4), reason: "rolled back")
     }
 
     @Test func `an unknown node is rejected`() async throws {
-        try await resolution(to: hello(from: 9, to: 2, boot: 5), rejected: "not in this node's cluster map")
+        try await expectRejection(of: hello(from: 9, to: 2, boot: 5), reason: "not in this node's cluster map")
     }
 
     @Test func `a greeting addressed to another node is rejected`() async throws {
-        try await resolution(to: hello(from: 1, to: 3, boot: 5), rejected: "expected node 3")
+        try await expectRejection(of: hello(from: 1, to: 3, boot: 5), reason: "expected node 3")
     }
 
     @Test(arguments: [4, ClusterLevel.newest + 1]) func `a level that this binary does not support is rejected`(
         level: Int
     ) async throws {
-        try await resolution(
-            to: hello(from: 1, to: 2, boot: 5, version: UInt16(level)),
-            rejected: "level \(level) is not supported")
+        try await expectRejection(
+            of: hello(from: 1, to: 2, boot: 5, version: UInt16(level)),
+            reason: "level \(level) is not supported")
     }
 
     @Test func `a boot counter lower than that of an earlier connection is rejected`() async throws {
