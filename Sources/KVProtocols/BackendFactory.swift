@@ -8,8 +8,9 @@ public struct BackendFactory: Sendable {
     public let options: [String]
     /// The type, range and default of each option. Empty for a factory that only names its options.
     public let declaredOptions: [OptionDeclaration]
-    /// Whether the backend is loaded from a shared library. The option `library` names that library; in the
-    /// configuration file, it is a field next to `options`. Only the library knows which other options exist.
+    /// Whether the backend is loaded from a shared library. The option `library` names that library. A configuration
+    /// file sets it as `backend.library`, not inside `backend.options`. Only the library knows which other options
+    /// exist.
     public let loadsLibrary: Bool
     /// Opens the backend in `context.path`, which exists, has mode 0700 and is used by no other process. Creates a new
     /// store if the directory is empty.

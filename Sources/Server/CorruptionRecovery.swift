@@ -13,7 +13,8 @@ struct CorruptionRecovery {
 
     private static let pollInterval = Duration.milliseconds(100)
 
-    /// Provides the node's configuration, and waits until the other replicas are complete.
+    /// The handler of a change of backend. Used here only for the node's configuration, and to wait until the other
+    /// replicas are complete.
     private let replacement: BackendReplacement
     private let marker: CorruptionMarker
     private let logger: Logger
@@ -45,7 +46,7 @@ struct CorruptionRecovery {
     private func recordedCorruptionReason() throws(StorageError) -> String? {
         guard canRebuild else { return nil }
         if let reason = try marker.reason() { return reason }
-        return try marker.crashCount() > 0 ? "it crashed during a write" : nil
+        return try marker.crashCount() > 0 ? "an earlier process crashed during a backend write" : nil
     }
 
     /// Resumes the recovery from corruption that an earlier process found. Call before opening the backend, because

@@ -39,7 +39,7 @@ package enum Quantity {
         guard text.last?.isLetter == true else { return nil }
         switch self {
         case .duration: return Self.microseconds(text).flatMap { Int64(exactly: $0.rounded() / 1e3) }
-        // A size with the unit "m" is rejected, because "5m" means five minutes elsewhere in the same file.
+        // A size with the unit "m" is rejected, because "5m" means five minutes elsewhere in a configuration file.
         case .size: return text.last == "m" ? nil : Self.bytes(text).map { Int64($0) }
         }
     }

@@ -40,7 +40,8 @@ extension Problem {
         outcome: .notApplied)
 }
 
-/// Reports incoming bytes to the `ConnectionGuard` on connections that have no fast path before the parser.
+/// Notifies the `ConnectionGuard` when bytes arrive. It precedes the HTTP parser on connections that have no
+/// `FastPathHandler`.
 final class InboundBytesNotifier: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer

@@ -245,7 +245,7 @@ final class OperationRunner {
         expire(overdue)
     }
 
-    /// Fails the operations that have no reachable leader.
+    /// Fails the operations that are waiting for a retry.
     func expireWaiting() { expire(router.waiting) }
 
     /// Rejects the operations of the partition's application that have not reached the state machine.

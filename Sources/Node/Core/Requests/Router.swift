@@ -55,7 +55,8 @@ struct Router {
     private static let retryMilliseconds: UInt64 = 10
 
     private var operations: [ID: PendingOperation] = [:]
-    /// The IDs of the operations without a reachable leader, in order of arrival. Some may have finished already.
+    /// The IDs of the operations that wait for a leader, a quorum or a flush, in the order in which they were queued.
+    /// Some may have finished already.
     private(set) var waiting: [UInt64] = []
     /// The last known leader of each partition that has no replica here.
     private var leaderHints: [NodeID?]

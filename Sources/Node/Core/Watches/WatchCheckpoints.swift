@@ -1,12 +1,12 @@
 import KVProtocols
 
-/// Stores watch checkpoints: encoded cursors that are too long for an event ID. Such an event ID contains the
-/// checkpoint's ID instead (see `WatchIDEncoder`). Checkpoints come from this node's watches and those of its peers.
-/// They are kept in memory only, because a missing checkpoint merely makes the watch reset.
+/// Stores watch checkpoints: encoded cursors that are too long for an event ID. The event ID then contains the
+/// checkpoint's ID instead of the cursor (see `WatchIDEncoder`). Checkpoints come from this node's watches and those of
+/// its peers. They are kept in memory only, because a missing checkpoint merely makes the watch reset.
 ///
 /// The lowest byte of a checkpoint's ID selects its pool: 0 for clients that may write, and otherwise a hash of the
-/// read-only token's name. When all pools together exceed their limit, checkpoints are evicted from the largest pool of
-/// read-only tokens, so a token that creates many checkpoints evicts only its own checkpoints.
+/// read-only token's name. When all pools together exceed their limit, checkpoints are evicted from the largest pool
+/// other than pool 0, so a read-only token that creates many checkpoints evicts only its own.
 struct WatchCheckpoints {
     /// A pool of checkpoints. Its two generations approximate LRU eviction, because open watches save their checkpoint
     /// again every few seconds.

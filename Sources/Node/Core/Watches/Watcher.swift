@@ -29,12 +29,12 @@ final class Watcher {
         }
     }
 
-    /// How long a reset may be delayed until the watcher has a position in every partition, so that the client usually
-    /// lists the keys only once.
+    /// The longest that a reset waits for the watcher to have a position in every partition. Because of this wait, the
+    /// client usually lists the keys only once.
     private static let resetDelayMilliseconds: UInt64 = 1_000
     /// How long a watcher may stay ahead before it detaches. A feed reaches any valid position within this time. The
-    /// watcher's position may be invalid, however, because leaders that run a release before 0.5.0 echo a position that
-    /// they have not checked yet.
+    /// watcher's position may be invalid, however, because a leader older than 0.5.0 may return the position that it
+    /// was sent without having checked it.
     private static let aheadTimeoutMilliseconds: UInt64 = 5_000
 
     let id: Int

@@ -14,7 +14,8 @@ struct BackupScans: Sendable {
 
     func contains(_ request: BackupRequest) -> Bool { index(of: request) != nil }
 
-    /// Starts a scan. Returns `false` if `maximumCount` scans are active.
+    /// Starts a scan. Returns `false` if `maximumCount` scans are active. `rank` is the scan's priority, which decides
+    /// which scan is dropped when a node has too many.
     mutating func begin(
         _ request: BackupRequest, ballot: Ballot, cut: BackupCut, after position: Key?, rank: BackupRank,
         maximumUnsentBytes: Int

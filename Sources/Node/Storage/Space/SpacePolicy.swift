@@ -8,7 +8,7 @@
 package struct SpacePolicy: Hashable, Sendable {
     package enum Disk: CaseIterable, Sendable {
         case writable
-        /// Full, or below the disk reserve, but the journal accepts entries.
+        /// The disk has too little free space for client writes, but the journal still accepts entries.
         case low
         /// Read-only, or so full that the journal has stopped.
         case blocked
@@ -24,7 +24,7 @@ package struct SpacePolicy: Hashable, Sendable {
             case deletes
             /// A write that consists of deletes and an application's `ReclaimNote`s.
             case reclaimNotes
-            /// An application's pops, trims and acknowledgements, which rewrite the remainder of their records.
+            /// Puts that rewrite a record only to remove data from it, such as Redis's LPOP, LTRIM and XACK.
             case removals
             /// Any other write, such as an ordinary put.
             case values
@@ -105,8 +105,8 @@ package struct SpacePolicy: Hashable, Sendable {
         (disk == .low || disk == .blocked) && writeBuffer == .belowLimit && bytes <= space?.journalBytesForValues ?? 0
     }
 
-    /// Whether a full node has space to begin a removal. Half of the reserve is kept for the removals that other
-    /// leaders have begun, because a removal that followers drop would block the deletes of its partition.
+    /// Whether a node with a full disk may begin a removal as a leader. Half of the journal's reserve stays free for
+    /// the removals that it receives as a follower, because dropping one would block the deletes of its partition.
     package func acceptsRemoval(_ bytes: Int) -> Bool {
         guard disk == .low, let space else { return false }
         return mayUseReserve(bytes: bytes + max(space.journalReserveCapacity, space.ballast) / 2)

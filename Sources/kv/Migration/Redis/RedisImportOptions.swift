@@ -15,8 +15,8 @@ struct RedisImportOptions: ParsableArguments {
         help: ArgumentHelp(
             """
             The cluster's Redis listener, such as redis://127.0.0.1:6379. For TLS and authentication, use rediss:// \
-            and set KV_CA and KV_TOKEN. Defaults to the first listener in --config or KV_CONFIG, if all \
-            serve one database.
+            and set KV_CA and KV_TOKEN. Defaults to the first Redis listener in --config or KV_CONFIG, if all \
+            listeners there serve the same database.
             """, valueName: "url"))
     var to: String?
 
@@ -77,7 +77,9 @@ struct RedisImportOptions: ParsableArguments {
         guard sourceCA == nil || url.usesTLS else { throw ValidationError("--source-ca requires a rediss:// source") }
         guard let path = sourcePasswordFile else { return url }
         guard url.password == nil else {
-            throw ValidationError("the URL has a password; remove it, or write redis://USER:@HOST to name a user")
+            throw ValidationError(
+                "both the URL and --source-password-file give a password; remove it from the URL "
+                    + "(redis://USER:@HOST keeps the user name)")
         }
         do {
             url.password = try String(contentsOfFile: path, encoding: .utf8).trimming(where: \.isNewline)

@@ -1,8 +1,8 @@
 /// The second B-tree of a stream, which holds all its consumer groups. Using one tree for all groups keeps the stream's
 /// main record (its head) as small as a sorted set's, however many groups there are. This format is permanent.
 ///
-/// A group's key is the byte 0 and the group's name. The keys of the group's other items start with its number (varint)
-/// and a `Kind`.
+/// A group's key is the byte 0 and the group's name. Each group and consumer also gets an internal number. The keys of
+/// a group's consumers and pending entries start with the group's number (varint) and a `Kind`.
 struct GroupTree {
     enum Kind: UInt8 {
         /// Maps a consumer's name to its number and times.
@@ -18,7 +18,7 @@ struct GroupTree {
 
     static let groupPrefix: Bytes = [0]
     /// The maximum number of items that one call of `sweep` removes. Each item may be stored in a separate record, and
-    /// any command must be able to afford this many extra writes.
+    /// any command that changes the stream may sweep, so these writes must fit its limit on written records.
     private static let itemsPerSweep: Int = 1_000
 
     let tree: Tree
