@@ -24,7 +24,7 @@ import Testing
         listener.nextFates = [.leaderLost, .leaderLost]
         let results = [listener.start("LRANGE list 0 -1"), listener.start("LLEN list")]
         partition.run()
-        #expect(results.map(\.text) == ["suspected", ":2"])
+        #expect(results.map(\.text) == ["suspectedOfLeaderFailure", ":2"])
         #expect(attempts(of: "lrange") == 2)
     }
 
@@ -33,7 +33,7 @@ import Testing
         let results = [listener.start("LREM list 0 a"), listener.start("INCR count")]
         partition.run()
         listener.deliverDelayed()
-        #expect(results.map(\.text) == ["suspected", ":1"])
+        #expect(results.map(\.text) == ["suspectedOfLeaderFailure", ":1"])
         #expect(attempts(of: "lrem") == 3 && listener.run("LLEN list") == ":2")
     }
 
@@ -45,7 +45,7 @@ import Testing
 
     @Test func evenASimpleCommandIsAbandonedAfterThreeLeaderFailures() {
         listener.fate = .leaderLost
-        #expect(listener.run("GET a") == "suspected")
+        #expect(listener.run("GET a") == "suspectedOfLeaderFailure")
         #expect(attempts(of: "get") == 3)
     }
 
@@ -56,7 +56,7 @@ import Testing
         partition.run(for: 600)
         listener.loseLeader()
         partition.run()
-        #expect(result.text == (wasAlive ? "suspected" : "*1 $1 a"))
+        #expect(result.text == (wasAlive ? "suspectedOfLeaderFailure" : "*1 $1 a"))
     }
 
     @Test(arguments: [8, 9]) func aMemoryIntensiveRequestIsNotRetriedAfterALeaderFailure(level: Int) {
@@ -80,7 +80,7 @@ import Testing
         partition.run(for: 600)
         listener.loseLeader()
         partition.run()
-        #expect(result.text == (level == 9 ? "+OK" : "suspected"))
+        #expect(result.text == (level == 9 ? "+OK" : "suspectedOfLeaderFailure"))
     }
 
     @Test func aLargeBatchHasALongerTimeout() {
