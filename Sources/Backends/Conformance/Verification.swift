@@ -99,7 +99,7 @@ public struct ConformanceVerification: Sendable {
 }
 
 extension ConformanceSuite {
-    /// The case that tests whether acknowledged writes are synced.
+    /// The case that simulates power cuts, to test whether acknowledged writes are synced.
     package static var powerCutCase: ConformanceCase { crashCases[0] }
 }
 

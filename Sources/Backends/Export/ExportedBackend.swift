@@ -16,7 +16,8 @@ public enum ExportedBackend {
     public static func table(of store: (some ByteStore).Type, for hostABI: UInt32) -> UnsafeRawPointer? {
         let source = ByteStoreDefinition(store)
         var capabilities = ByteStoreDefinition.capabilities
-        // The host puts the record's header in front of the value.
+        // The host (the `kv` process that loads the plugin) puts the record's header in front of each value, so the
+        // limit must include the header.
         capabilities.maximumValueLength += RecordHeader.length
         let definition = ExportedTable.Definition(factory: store.factory, capabilities: capabilities, open: source.open)
         return UnsafeRawPointer(ExportedTable.pointer(definition, for: hostABI))
@@ -24,10 +25,12 @@ public enum ExportedBackend {
 
     /// The function table of a `StorageBackend`.
     ///
-    /// The backend receives the node's data as plain bytes, each item as a record with a version of zero. With `P`
-    /// partitions on the node, the records of partition `p` are in the backend's partition `p`, the metadata of `p` in
-    /// `P + p`, and the node's own metadata in `2 P`. The backend is therefore opened with `2 P + 1` partitions, and
-    /// counts metadata among its keys.
+    /// The node passes its records and metadata to a plugin as plain bytes. The backend receives each of them as the
+    /// value of a `Record` whose version is zero.
+    ///
+    /// If the node has `P` partitions, the backend is opened with `2 * P + 1`. The records of the node's partition `p`
+    /// are in the backend's partition `p`, the metadata of `p` in `P + p`, and the node's own metadata in `2 * P`. The
+    /// backend's key count therefore includes metadata.
     /// - Parameters:
     ///   - factory: opens the backend.
     ///   - capabilities: the backend's capabilities, which must not depend on how it is opened. `maximumValueLength`

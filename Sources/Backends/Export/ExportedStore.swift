@@ -5,8 +5,8 @@ internal import KVProtocols
 /// partitions, the backend is opened with `2 * P + 1` partitions: `P` for records, `P` for partition metadata, and one
 /// for node metadata.
 final class ExportedStore: RawStore {
-    /// The maximum number of partitions. With more, `2 * P + 1` would overflow the backend's partition IDs. No cluster
-    /// has that many.
+    /// The maximum number of partitions, which no cluster reaches. With more, `2 * P + 1` would overflow the backend's
+    /// partition IDs.
     private static let maximumPartitions = 1 << 15 - 1
 
     private let backend: any StorageBackend

@@ -22,7 +22,8 @@ extension FileBackend {
                 }
             } catch {
                 if error.code == .poisoned { isPoisoned.store(true, ordering: .relaxed) }
-                // Deleting the spare files may free enough space.
+                // Deleting the spare files (files of replaced records, kept for reuse) may free enough space for a
+                // retry.
                 if error.code == .full { removeSpares(&writerState, directories) }
                 throw error
             }
@@ -46,9 +47,9 @@ extension FileBackend {
         }
     }
 
-    /// Splits a batch into runs: sequences of operations that `apply` can stage and commit together, with the same
-    /// effect as applying them in order. Within a run, no key or metadata name appears twice, and removals come last.
-    /// Each wipe is a separate run.
+    /// Splits a batch into runs: sequences of operations that can be staged (written to temporary files) and committed
+    /// (renamed) together, with the same effect as applying them in order. Within a run, no key or metadata name
+    /// appears twice, and removals come last. Each wipe is a separate run.
     private static func splitIntoRuns(_ batch: [StorageOperation]) -> [[StorageOperation]] {
         if isAscending(batch) { return [batch] }
         var runs: [[StorageOperation]] = []
@@ -85,9 +86,12 @@ extension FileBackend {
     }
 
     /// Splits a run after each put that replaces a tombstone with a value, or vice versa, without having a newer
-    /// version. Such a put renames its file into one directory, and then removes the old file from the other directory.
-    /// After a crash between these steps, opening the backend keeps the record with the newer version. That undoes the
-    /// put, so no later operation of the batch may be visible yet.
+    /// version.
+    ///
+    /// Values and tombstones are in separate directories, so such a put renames its file into one directory, and then
+    /// removes the old file from the other. After a crash between these steps, opening the backend keeps the record
+    /// with the newer version, which undoes the put. Later operations of the batch must therefore not become visible
+    /// until both steps are complete.
     private func splitAfterOlderPuts(
         _ run: [StorageOperation], _ directories: FileDirectories
     ) throws(StorageError) -> [ArraySlice<StorageOperation>] {

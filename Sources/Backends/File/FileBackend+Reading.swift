@@ -10,7 +10,7 @@ extension FileBackend {
         }
     }
 
-    /// See `StorageBackend.version`. Opens one file and reads only its attribute.
+    /// See `StorageBackend.version`. Opens one file and reads only the record's header, from an extended attribute.
     public func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
         try readThroughIndex(partition, key) { directories, location throws(StorageError) in
             try directories.readHeader(location, key)?.version
@@ -50,8 +50,8 @@ extension FileBackend {
     // MARK: Without the index
 
     /// Reads a value without searching the index. The search would add about a tenth to the cost of opening the file.
-    /// It can be skipped because, while no batch is renaming files, an intact file in the values directory is the key's
-    /// current record.
+    /// While no batch is renaming files, the search is unnecessary, because an intact file in the values directory is
+    /// the key's current record.
     /// - Returns: `nil` if the index must be consulted: there is no such file, the file is corrupt, or a batch was
     ///   renaming files.
     private func readWithoutIndex(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
@@ -90,16 +90,16 @@ extension FileBackend {
     // MARK: File reuse
 
     /// Notifies readers that spare files (files of replaced records, kept for reuse) are about to be overwritten. Must
-    /// be called before overwriting them. A reader that opened such a file before its record was replaced then repeats
-    /// the read with the key's current file.
+    /// be called before overwriting them. A reader may have opened such a file before it became a spare. The
+    /// notification makes that reader repeat its read with the key's current file.
     func announceReuse() {
         reuseCount.add(1, ordering: .sequentiallyConsistent)
         atomicMemoryFence(ordering: .sequentiallyConsistent)
     }
 
-    /// Runs a read, and repeats it if a batch started to overwrite spare files during the read. A call to
-    /// `announceReuse` before the read is harmless, because those spare files had already been renamed, so `body` can't
-    /// open them. A reader that keeps losing this race takes the write lock, which makes the next batch wait.
+    /// Runs a read, and repeats it if a batch started to overwrite spare files during the read. Files whose reuse was
+    /// announced before the read are harmless: they already have temporary names, so `body` can't open them. A reader
+    /// that keeps losing this race takes the write lock, which makes the next batch wait.
     func retryingOnReuse<Result: Sendable>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {
         for _ in 0..<FileBackend.maximumReadAttempts {
             let before = reuseCount.load(ordering: .sequentiallyConsistent)

@@ -47,9 +47,10 @@ extension FileBackend {
     }
 
     /// Removes the files in order, and makes the removals durable.
-    /// - Throws: `.poisoned` if a replaced record's file remains. The key then has two files, and only reopening the
-    ///   backend chooses between them and completes the run. After any other failure, the keys whose files were not
-    ///   removed are added back to the index, as if the batch had ended there, and the system's error is thrown.
+    /// - Throws: `.poisoned` if a failure leaves a `.superseded` file in place. Its key then has two files, and the
+    ///   backend must be reopened to choose between them and complete the run. After any other failure, the keys whose
+    ///   files were not removed are added back to the index, as if the batch had ended there, and the system's error is
+    ///   thrown.
     func remove(_ cleanup: PendingCleanup, _ directories: FileDirectories) throws(StorageError) {
         for (index, file) in cleanup.files.enumerated() {
             do throws(StorageError) {

@@ -8,6 +8,7 @@ extension FileBackend {
 
     /// Writes and syncs a temporary file for every operation that stores a record or a metadata value. Overwrites spare
     /// files (files of replaced records) if there are any. Readers see none of the writes yet.
+    /// - Returns: each of those operations, with the name of its temporary file.
     func stage(
         _ operations: ArraySlice<StorageOperation>, _ directories: FileDirectories, _ writerState: inout FileWriterState
     ) throws(StorageError) -> ArraySlice<(operation: StorageOperation, temporary: String)> {

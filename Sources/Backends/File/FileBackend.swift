@@ -15,7 +15,8 @@ import Synchronization
 /// A key can be stored only in the partition that its slot belongs to, because a file name has no space for a partition
 /// ID.
 public final class FileBackend: StorageBackend {
-    /// The entry for the registry: type `file`, no options.
+    /// The factory that registers this backend as type `file`, with no options. It claims every regular file in the
+    /// directory whose name does not start with a dot.
     public static let factory = BackendFactory(
         type: "file", summary: "one plain file per key, readable with ls and cat"
     ) { context throws(StorageError) in
@@ -156,7 +157,7 @@ public final class FileBackend: StorageBackend {
 
     // MARK: Closing
 
-    /// Releases the directory as soon as the running calls have returned.
+    /// Closes the backend. Its open directories are released as soon as the calls in progress have returned.
     public func close() throws(StorageError) {
         for shard in shards {
             shard.state.withLock { shard in

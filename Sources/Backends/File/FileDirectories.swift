@@ -16,8 +16,8 @@ final class FileDirectories: Sendable {
     let metadata: OpenDirectory
     /// The directory for files that are incomplete or not synced yet.
     let temporary: OpenDirectory
-    /// Whether this instance created the hidden directories. If so, the backend has never used the data directory, and
-    /// any files in it are not records.
+    /// Whether the hidden directories had to be created when the backend was opened. If so, the backend has never used
+    /// the data directory before, and no file already in it is a record.
     let isNew: Bool
 
     init(_ path: String) throws(StorageError) {
@@ -45,7 +45,7 @@ final class FileDirectories: Sendable {
         }
     }
 
-    /// - Throws: `.damaged` if one of the directories was deleted.
+    /// - Throws: `.damaged` if one of the hidden directories was deleted.
     func requireHiddenDirectories() throws(StorageError) {
         guard let name = FileDirectories.hiddenDirectoryNames.first(where: values.isMissing) else { return }
         throw StorageError(

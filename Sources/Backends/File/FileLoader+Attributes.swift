@@ -8,9 +8,9 @@ extension FileLoader {
     private static let markerAttribute = "user.kv.folder"
     /// The number of files to examine.
     private static let sampleSize = 64
-    /// The minimum number of sampled files without a header for which a directory that has the marker is rejected. If
-    /// there are fewer, those files are assumed to have been edited individually, and other replicas have their
-    /// records.
+    /// If the marker attribute is present, at least this many sampled files must lack a header for the data directory
+    /// to be rejected. If there are fewer, those files are assumed to have been edited individually, and other replicas
+    /// have their records.
     private static let minimumMissingHeaders = 3
 
     /// Rejects a directory in which most files have lost their header. Opens up to 64 files.
@@ -61,7 +61,7 @@ extension FileLoader {
         do {
             try directory.setAttribute(FileLoader.markerAttribute, [1])
         } catch  where error.code == .full {
-            // The marker is created the next time that the backend is opened.
+            // Writing the marker is retried the next time that the backend is opened.
         }
     }
 }

@@ -79,7 +79,8 @@ struct FileLoader {
         }
     }
 
-    /// Calls the closure with every key in a directory, and the `KeyIndex` of the key's partition.
+    /// Calls `visit` with every key in a directory, and the `KeyIndex` of the key's partition. Counts the entries that
+    /// are not records, including those that `forEachFile` skips, in `ignoredEntryCount`.
     private mutating func list(
         _ location: KeyIndex.Location, _ visit: (inout KeyIndex, Key) throws(StorageError) -> Void
     ) throws(StorageError) {

@@ -77,7 +77,7 @@ final class Tracer {
         precondition(code == 0 || code == ESRCH, "ptrace: \(String(cString: strerror(code)))")
     }
 
-    /// Handles a thread's stop at the entry or exit of a system call.
+    /// Handles a thread's stop at the entry (`operation` 1) or exit (`operation` 2) of a system call.
     /// - Returns: the observer's intervention, if the thread is entering a call.
     @discardableResult
     private func handleCall(_ thread: pid_t) throws -> Intervention {

@@ -51,9 +51,9 @@ struct ConcurrentReadRun {
         }
     }
 
-    /// Restarts the `SIGALRM` timer, which terminates the process if this round of reads blocks on the disk. Also
-    /// throws if the batches have exceeded their total timeout. That timeout only detects batches that never finish,
-    /// because the total run time depends on the machine.
+    /// Restarts the `SIGALRM` timer, which terminates the process if this round of reads blocks on the disk.
+    /// - Throws: if the time since the first round exceeds the timeout of a whole workload. That timeout is only meant
+    ///   to detect batches that never finish, because the total run time depends on the machine.
     private static func beginRound(after duration: Duration) throws {
         guard duration < .seconds(Int64(WorkerJob.Kind.workload.timeoutSeconds)) else {
             throw ConformanceFailure(

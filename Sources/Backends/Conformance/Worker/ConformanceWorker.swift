@@ -86,7 +86,7 @@ enum ProgressMark: Equatable {
     /// Written before and after the store is closed.
     case closing, closed
     /// Written before the batch with this index is applied. `acknowledged` follows if `apply` returns, and `rejected`
-    /// if it throws.
+    /// if it throws. A `rejected` with index -1 reports that the store failed to open.
     case begin(Int)
     case acknowledged(Int)
     case rejected(Int, code: String)

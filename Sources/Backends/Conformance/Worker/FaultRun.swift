@@ -3,8 +3,8 @@ import KVProtocols
 /// Runs in the worker process: applies a workload while the suite, which traces the worker's system calls, injects
 /// faults. Checks these rules:
 ///
-/// - Part of a rejected batch may be present (all or nothing if batches are atomic), and all earlier batches are
-///   present. A retry of the batch succeeds once the fault has cleared.
+/// - After a batch is rejected, the store contains all earlier batches. It may also contain a prefix of the rejected
+///   batch (all of it or nothing, if batches are atomic). A retry of the batch succeeds once the fault has cleared.
 /// - A poisoned backend (one that has failed with `.poisoned`) rejects every call until it is reopened.
 /// - Reads return correct data or throw.
 ///
@@ -94,7 +94,7 @@ struct FaultRun {
         return backend
     }
 
-    /// Whether the backend is poisoned. Throws if it rejects only some calls as poisoned.
+    /// Whether the backend is poisoned. Throws if it rejects some calls as poisoned but not others.
     private func isPoisoned(_ backend: any StorageBackend, _ context: String) throws -> Bool {
         let key = keys[0]
         let calls: [(String, () throws(StorageError) -> Void)] = [

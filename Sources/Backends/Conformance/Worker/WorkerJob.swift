@@ -12,7 +12,7 @@ struct WorkerJob {
         case readers
         /// Like `workload`, but expects errors and checks how the backend handles them.
         case faults
-        /// Opens an existing store, and compares its content with the workload.
+        /// Opens an existing store whose files may be corrupt, and compares its content with the workload.
         case inspection
         /// Runs with too few file descriptors.
         case descriptors

@@ -22,9 +22,9 @@ struct WorkerExit: CustomStringConvertible {
 final class WorkerProcess {
     static let markDescriptor: Int32 = 3
 
-    /// The lock that is held while a process is spawned. Until the child starts its executable, it has duplicates of
-    /// all of this process's descriptors. The child therefore still holds the file locks of any stores that this
-    /// process closes during that time.
+    /// The lock that is held while a process is spawned, so that `waitForSpawningWorkers` can wait for the spawn. Until
+    /// the child starts its executable, it has duplicates of all of this process's descriptors. The child therefore
+    /// still holds the file locks of any stores that this process closes during that time.
     fileprivate static let spawnLock = Mutex<Void>(())
 
     let processID: pid_t

@@ -39,7 +39,7 @@ struct Workload {
         return states
     }
 
-    /// The state after all batches before `number`.
+    /// The state after all batches whose index is less than `number`.
     func state(before number: Int) -> ReferenceState {
         var state = ReferenceState()
         for batch in batches[..<number] { state.apply(batch) }
@@ -72,7 +72,7 @@ struct Workload {
             .metadata(.node, "alpha", Array("node".utf8)),
             .metadata(.partition(makeKey("{t}1").partition), "beta", [1]),
         ])
-        // Overwrites with longer and shorter values, and values that are larger than a page.
+        // Overwrites with longer and shorter values, and values that are larger than a disk page.
         batches.append([put("a", 5_000), put("b", 2), put("big", 70_000), put("{t}1", nil), put("/etc/x", 9)])
         batches.append([purge("b"), put("{t}1", 20), .metadata(.node, "alpha", nil), purge("absent")])
         // Enough small records that a backend may switch to another code path.
