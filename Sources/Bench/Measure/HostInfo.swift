@@ -5,8 +5,8 @@ import KVSystem
 package enum HostInfo {
     package static let cpuCount = max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
 
-    /// The number of bytes that this process has written to any disk; `nil` if the kernel doesn't count writes to
-    /// `directory`, as on tmpfs.
+    /// The total number of bytes that this process has written to all disks. Returns `nil` if that total would not
+    /// include writes to `directory`, as on tmpfs, or if the kernel does not report it.
     package static func bytesWritten(ifCountedFor directory: String) -> UInt64? {
         guard fileSystem(of: directory) != "tmpfs", let text = contents("/proc/self/io") else { return nil }
         return field("write_bytes:", in: text)

@@ -1,8 +1,9 @@
 /// A histogram of durations. Each power of two is divided into 128 equal buckets, so a bucket is narrower than 1% of
 /// the values that it holds.
 ///
-/// The layout is that of HDR histograms: exact below 256 ns, an error below 1/128 up to 73 minutes, and a constant size
-/// of 36 KiB. Longer durations are counted in the last bucket, but `maximum` stays exact.
+/// The layout is that of HDR histograms, and has a constant size of 36 KiB. Durations below 256 ns are exact, and those
+/// of up to 73 minutes have a relative error below 1/128. Longer durations are counted in the last bucket, but
+/// `maximum` stays exact.
 package struct LatencyHistogram: Sendable, Hashable {
     /// The base-2 logarithm of the number of buckets for each power of two.
     private static let precisionBits = 7

@@ -59,8 +59,8 @@ extension StoreClient {
     /// key run in the order given. If the store rejects an operation as invalid, such as one whose value is too large
     /// for the cluster, it rejects all operations in the same request.
     ///
-    /// Each group of 1000 operations shares the client's timeout. Operations that have not started by then fail as
-    /// `notApplied`, or as `unavailable` if they are gets.
+    /// The client's timeout applies separately to each group of 1000 operations. Operations that have not started when
+    /// their group times out fail as `notApplied`, or as `unavailable` if they are gets.
     ///
     /// Cost: one request per 1000 operations or 2 MiB of values, and more for retries.
     /// - Throws: `StoreError` of the kind `invalid` if an operation is malformed. In that case, no operation has run.

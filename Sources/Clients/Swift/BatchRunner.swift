@@ -11,7 +11,7 @@ package struct BatchRunner<Item: BatchPart> {
     /// Sends one request, and returns a result for each item.
     package typealias Sender = ([Item], inout RetryBudget) async throws(StoreError) -> [BatchResult]
 
-    /// The size limits of one request. Nodes accept requests of at least 3 MiB by default.
+    /// The size limits of one request. By default, a node's own limit is 3 MiB or more.
     private let limits = (operations: 1_000, bytes: 2 << 20)
     private let timeout: Duration
     private let send: Sender
@@ -55,8 +55,8 @@ package struct BatchRunner<Item: BatchPart> {
             for (index, result) in zip(pending, received) { results[index] = result }
             pending = Self.retryableIndices(pending, items, results)
             if received.contains(where: { $0.error?.code == Reply.batchFullCode }) {
-                // The response reached its size limit, which counts as progress. The next request sends the remaining
-                // operations.
+                // The server ended the batch early because the response reached its size limit. This counts as
+                // progress, and the next request sends the remaining operations.
                 attempts.restartTimeout()
             } else if !pending.isEmpty, !(await attempts.backoff()) {
                 break

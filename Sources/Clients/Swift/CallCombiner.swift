@@ -81,8 +81,8 @@ final class CallCombiner: Sendable {
 
     func release(_ slot: RequestSlot) { updateAndSend(slot.destination) { $0.queue.finish(slot.id) } }
 
-    /// Decides whether a call is sent individually or queued. The first call that could be queued starts the check for
-    /// whether the server supports streamed batches.
+    /// Decides whether a call is sent individually or queued. If the call would be queued, but the server is not known
+    /// to support streamed batches, starts a check for that support instead.
     private func admit(to destination: Destination, headers: [(String, String)]) -> Admission {
         let now: ContinuousClock.Instant = .now
         let (admission, startsCheck): (Admission, Bool) = destinations.locked { destinations in

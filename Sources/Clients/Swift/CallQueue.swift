@@ -1,18 +1,18 @@
-/// Decides when the reads, or the writes, for one server are sent, and which calls share a request.
+/// Decides when calls to one server are sent, and which calls share a request. Reads and writes use separate queues.
 ///
-/// A call is sent immediately while few requests are in flight. Otherwise it waits until an in-flight request completes
-/// or is overdue.
+/// A call is sent immediately while few requests are in flight. Otherwise it waits until one of those requests
+/// completes, or has been in flight for `maximumQueueDelay`.
 struct CallQueue<Call: Sendable>: Sendable {
     typealias Instant = ContinuousClock.Instant
 
     /// The maximum time that an in-flight request, which may be stalled, can keep calls waiting.
     static var maximumQueueDelay: Duration { .milliseconds(10) }
     private static var maximumInFlight: Int { 2 }
-    /// The maximum number of calls in a request. A node runs this many operations of a batch concurrently, so no call
-    /// waits for a stalled operation.
+    /// The maximum number of calls in a request. A node runs this many operations of a batch concurrently, so a stalled
+    /// operation cannot delay the other calls in its request.
     private static var maximumCalls: Int { 64 }
-    /// The size in bytes at which a request is full. It is low enough that a request that exceeds it by one call still
-    /// takes a node's fast path.
+    /// The size in bytes at which a request is full. The last call may take a request beyond this size, but the request
+    /// then still fits the size limit of a node's HTTP fast path.
     private static var targetBytes: Int { 46 << 10 }
 
     private var inFlight: [(id: UInt64, since: Instant)] = []

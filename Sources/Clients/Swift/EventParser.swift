@@ -1,4 +1,5 @@
-/// Parses server-sent events in the form that this store's servers write: one `data` line, no retry times.
+/// Parses server-sent events in the form that this store's servers write: each event has one `data` line, and no
+/// `retry` field.
 package struct EventParser {
     package struct Event: Hashable, Sendable {
         package var name = ""

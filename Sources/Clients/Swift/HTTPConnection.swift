@@ -59,8 +59,9 @@ struct HTTPConnection: StoreConnection {
         var reservesFailoverTime: Bool
     }
 
-    /// Selects a server, and waits until one is usable. The health probes that this starts keep running after the call
-    /// has ended, so a slow address delays only the first request.
+    /// Selects a server, and waits until one is usable. Any health probes that this method starts keep running after
+    /// the client's call has ended, so a slow address delays only the first request.
+    /// - Parameter key: the key by which the request is routed, or `nil` if there is none.
     func selectServer(_ key: Key?, requiresRecentResponse: Bool, _ attempts: RetryBudget) async throws(StoreError)
         -> SelectedServer
     {
@@ -135,8 +136,8 @@ struct HTTPConnection: StoreConnection {
         do throws(StoreError) {
             let response: ServerResponse
             do throws(TransportFailure) {
-                // Only the server may time out a write early, because only the server knows whether the write was
-                // applied.
+                // For a write, the server gets the attempt's timeout, but the client waits for all the remaining time,
+                // because only the server knows whether the write was applied.
                 response = try await transport.send(
                     request.method, request.pathAndQuery(within: limit), to: server.address,
                     headers: request.headers + server.headers, body: request.body,

@@ -21,7 +21,8 @@ struct Probe: Sendable {
         }
     }
 
-    /// Requests the cluster map from the server, and records the map or the node's name in the routing state.
+    /// Requests the cluster map, which only a controller serves. Updates the routing state with the map or, if the
+    /// server is a node, with the node's name.
     /// - Returns: whether the server is a controller.
     private func identifyServer(_ client: HTTPConnection) async throws(StoreError) -> Bool {
         let reply = try await get("/map", client)

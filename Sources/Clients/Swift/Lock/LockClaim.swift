@@ -65,9 +65,9 @@ struct LockClaim: Sendable {
         }
     }
 
-    /// Renews the lock. The key's value determines ownership, because a failover can change the version. The write
-    /// still requires the latest version, so that a delayed renewal cannot replace a newer expiry time with an older
-    /// one.
+    /// Renews the lock. Ownership is determined by the key's value, not its version, because a failover can change the
+    /// version. The write is nevertheless conditional on the latest version, so that a delayed renewal cannot replace a
+    /// newer expiry time with an older one.
     /// - Returns: `nil` if the key no longer has the owner's value.
     func renew(_ version: Version) async throws(StoreError) -> Lease? {
         var version = version

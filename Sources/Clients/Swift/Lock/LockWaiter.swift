@@ -14,8 +14,8 @@ struct LockWaiter {
     /// Creates a waiter.
     /// - Parameters:
     ///   - wait: the maximum wait for the lock; `nil` waits indefinitely.
-    ///   - timeout: how long failed requests are retried. It applies only before the waiter has joined the queue, and
-    ///     after `wait` has elapsed.
+    ///   - timeout: how long failed requests are retried. This limit is ignored while the waiter is in the queue and
+    ///     `wait` has not yet elapsed.
     init(_ claim: LockClaim, wait: Duration?, timeout: Duration, onQueued: @escaping @Sendable () -> Void) {
         self.claim = claim
         self.timeout = timeout
