@@ -130,8 +130,8 @@ final class OpenDirectory: Sendable {
     func sync() -> Int32 { OpenFile.sync(descriptor) }
 
     /// Makes all writes to this directory's file system durable, including those of other processes. This costs one
-    /// journal commit and one disk flush, whereas syncing files individually costs one of each per file. Reports the
-    /// disk errors since this directory was opened or since the last call.
+    /// commit of the file system's journal and one disk flush, whereas syncing files individually costs one of each per
+    /// file. Reports the disk errors since this directory was opened or since the last call.
     /// - Returns: the error number; 0 for success; `nil` if the system has no call that reports errors reliably.
     func syncFileSystem() -> Int32? {
         guard OpenDirectory.syncfsReportsErrors else { return nil }

@@ -74,7 +74,7 @@ struct OpenFile: ~Copyable {
         Glibc.read(descriptor, buffer.baseAddress, buffer.count)
     }
 
-    /// Appends all of `bytes`.
+    /// Writes all of `bytes` at the current file offset.
     func write(_ bytes: [UInt8]) throws(StorageError) {
         var written = 0
         while written < bytes.count {

@@ -15,7 +15,8 @@ struct SpareFiles {
 
     var count: Int { names.count - takenCount }
 
-    /// Takes the oldest spare file, because other processes may still be reading newer ones.
+    /// Takes the spare file that was replaced longest ago. Other processes may still be reading those that were
+    /// replaced more recently.
     mutating func take() -> String? {
         guard takenCount < names.count else { return nil }
         defer { takenCount += 1 }

@@ -60,7 +60,8 @@ public final class LMDBBackend: StorageBackend {
     /// Looks up a record, and returns the result of `body` for its LMDB key and value; `nil` if there is no such
     /// record.
     /// - Parameter bytes: the number of bytes at the start of the value that `body` reads.
-    /// - Throws: `.damaged` if `body` returns `nil`.
+    /// - Throws: `.damaged` if `body` returns `nil`. Even for an invalid partition or key, an empty read throws if the
+    ///   backend is closed or unusable.
     @inline(__always)
     private func find<Result: Sendable>(
         _ partition: PartitionID, _ key: Key, needing bytes: Int = .max, _ body: (MDB_val, MDB_val) -> Result?
@@ -92,7 +93,8 @@ public final class LMDBBackend: StorageBackend {
     private func scanPage(_ request: ScanRequest, _ transaction: OpaquePointer) throws(LMDBError) -> ScanPage {
         let cursor = try LMDBCursor(transaction, environment.database)
         defer { cursor.close() }
-        // No record sorts below this key. In partition 0, the lower keys hold the metadata.
+        // No requested record sorts below this key. Starting at `lowestKey` or later skips the metadata, which precedes
+        // the records of partition 0.
         let lowest = max(Key(unchecked: request.prefix), Key(unchecked: LMDBLayout.lowestKey))
         let start = request.after.map { max($0, lowest) } ?? lowest
         var found = try LMDBLayout.withKey(request.partition, start.bytes) { key throws(LMDBError) in
@@ -164,7 +166,8 @@ public final class LMDBBackend: StorageBackend {
         environment.closeEnvironment()
     }
 
-    /// Closes and removes `data.mdb` and `lock.mdb`.
+    /// Closes the environment, and removes `data.mdb` and `lock.mdb`. An empty read comes first, which throws if the
+    /// backend is already closed or unusable.
     public func destroy() throws(StorageError) {
         try environment.read { _ throws(LMDBError) in }
         environment.closeEnvironment()

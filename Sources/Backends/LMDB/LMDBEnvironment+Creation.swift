@@ -37,6 +37,9 @@ extension LMDBEnvironment {
 
     /// Allocates disk space for the reader table. LMDB maps the file, so each page would otherwise be allocated only
     /// when it is first modified. On a full disk, that would crash the process (SIGBUS).
+    ///
+    /// On Btrfs, `kv_write_in_place` first empties the file and turns off its copy-on-write, and returns nonzero if it
+    /// did.
     /// - Throws: `ENOSPC`.
     static func preallocateReaderTable(_ path: String) throws(LMDBError) {
         let descriptor = open("\(path)/lock.mdb", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)

@@ -14,8 +14,8 @@ extension LMDBEnvironment {
             do throws(LMDBError) {
                 return try attemptToOpen(environment)
             } catch {
-                // The memory map of a large database file is only as long as the file, which leaves no space for the
-                // migration. Grow the map, and try again.
+                // If the file is larger than the configured map size, the map is only as long as the file, which leaves
+                // no space for the migration. Grow the map, and try again.
                 guard error.isMapFull else { throw error }
                 var information = MDB_envinfo()
                 try LMDBError.check(mdb_env_info(environment, &information))
@@ -44,17 +44,17 @@ extension LMDBEnvironment {
         return database
     }
 
-    /// Opens the database without writing, or returns `nil` if it is in the legacy format. A database with unreadable
-    /// pages is assumed to be in the current format, because the legacy format is old, and the readable part is still
+    /// Opens the database without writing, or returns `nil` if it is in the legacy format. If an unreadable page hides
+    /// the format, this assumes the current one: the legacy format is unlikely, and the readable records are still
     /// useful.
     private static func openIfCurrentFormat(_ environment: OpaquePointer) throws(LMDBError) -> MDB_dbi? {
         var transaction: OpaquePointer?
         try LMDBError.check(mdb_txn_begin(environment, nil, UInt32(MDB_RDONLY), &transaction))
         guard let transaction else { throw LMDBError(code: MDB_BAD_TXN) }
         defer { mdb_txn_abort(transaction) }
-        // The reader table in `lock.mdb` may be stale, because a previous process that was over its disk quota may have
-        // switched to a private copy of the table. LMDB rebuilds the table only if no other program has it open, and a
-        // commit with a stale transaction number would corrupt the database.
+        // The reader table in `lock.mdb` may be stale: a previous process that was over its disk quota may have updated
+        // only a private copy of the table (see `LMDBGuard.open`). LMDB rebuilds the table only if no other program has
+        // it open, and a commit with a stale transaction number would corrupt the database.
         var information = MDB_envinfo()
         try LMDBError.check(mdb_env_info(environment, &information))
         guard mdb_txn_id(transaction) == information.me_last_txnid else { throw .staleReaderTable }

@@ -204,6 +204,7 @@ extension LMDBEnvironment {
     }
 
     /// Runs `body` while holding every reader's lock, after releasing all read transactions.
+    /// - Parameter index: the next reader to lock. Only the recursive call passes it.
     private func withReadersLockedOut<Failure: Error>(
         from index: Int = 0, _ body: () throws(Failure) -> Void
     ) throws(Failure) {

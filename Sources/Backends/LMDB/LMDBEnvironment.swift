@@ -160,14 +160,13 @@ final class LMDBEnvironment: @unchecked Sendable {
 
     /// Begins a read transaction on the latest committed state.
     ///
-    /// LMDB reads the number of the latest commit and then copies that commit's meta page, which alternates between two
-    /// locations. A thread that stalls between these steps for longer than one commit may copy all or part of the meta
-    /// page of a commit that is still in progress. The thread would then see a state that the next read does not see,
-    /// or that never existed. The transaction is therefore valid only if no second commit began during these steps. A
-    /// single commit that is in progress throughout is harmless, because it writes the other meta page.
+    /// LMDB reads the number of the latest commit and then copies that commit's meta page. Commits alternate between
+    /// two meta pages, so the next commit writes the other page, but the one after it overwrites this page. A thread
+    /// that stalls between the two steps may therefore copy all or part of the meta page of a commit that is still in
+    /// progress. The thread would then see a state that the next read does not see, or that never existed. For that
+    /// reason, the transaction is valid only if at most one commit overlapped these steps.
     ///
-    /// If no commit is in progress at all, the transaction sees the last commit, and is reused until the next commit
-    /// begins.
+    /// If no commit overlapped them, the transaction sees the last commit, and is reused until the next commit begins.
     @inline(never)
     private func beginRead(
         _ transaction: inout LMDBReader.Transaction, in environment: OpaquePointer

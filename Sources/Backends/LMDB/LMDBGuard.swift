@@ -19,7 +19,8 @@ enum LMDBGuard {
         kv_faults_protect_mapping("lock.mdb", 0)
         let detachedCountBefore = kv_faults_detached_mappings()
         let code = kv_guarded_open(readKey, environment, path, UInt32(flags))
-        // A file that is long enough for both meta pages is a database with a corrupt header, not a foreign file.
+        // LMDB returns `MDB_INVALID` for a file that it doesn't recognize. If the file is long enough for both meta
+        // pages, treat it as a database with a corrupt header, not as another program's file.
         var status = stat()
         if code == MDB_INVALID, stat("\(path)/data.mdb", &status) == 0, status.st_size >= 8_192 {
             throw .inconsistentPages
@@ -27,7 +28,7 @@ enum LMDBGuard {
         try LMDBError.checkOpening(code)
         try closeOnExec(environment)
         // Fail if the reader table was detached while the environment was being opened. LMDB downgrades its file lock
-        // at the end of that call, so other processes would no longer be locked out.
+        // at the end of `mdb_env_open`, so other processes would no longer be locked out.
         guard kv_faults_detached_mappings() == detachedCountBefore else { throw LMDBError(code: EDQUOT) }
     }
 

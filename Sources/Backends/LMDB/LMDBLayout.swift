@@ -4,13 +4,14 @@ import KVProtocols
 
 /// How records and metadata are laid out as LMDB keys and values.
 ///
-///     record    key: partition u16 big-endian, key bytes          value: record header (38 bytes), value bytes
-///     metadata  key: three zeros, then 0, name                    value: CRC32C u32 little-endian, bytes
-///                              or  1, partition u16 big-endian, name
+///     entry               LMDB key                                    LMDB value
+///     record              partition u16 big-endian, key bytes         record header (38 bytes), value bytes
+///     node metadata       0, 0, 0, 0, name                            CRC32C u32 little-endian, bytes
+///     partition metadata  0, 0, 0, 1, partition u16 big-endian, name  CRC32C u32 little-endian, bytes
 ///
 /// Numbers in keys are big-endian, so that LMDB's bytewise order sorts by partition and then by key. Metadata sorts
-/// before all records, because no record's key begins with a zero byte. This matters because LMDB fills pages
-/// completely when keys arrive in ascending order, but only if no other key follows them.
+/// before all records, even those of partition 0, because a `Key` never begins with a zero byte. This matters because
+/// LMDB fills pages completely when keys arrive in ascending order, but only if no other key follows them.
 enum LMDBLayout {
     static let prefixLength = 2
     static let maximumKeyLength = prefixLength + Key.maximumLength

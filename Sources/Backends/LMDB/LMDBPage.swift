@@ -1,5 +1,6 @@
 #if LMDB
-/// One page of a database as LMDB writes it (data version 1, 64-bit, native byte order):
+/// One page of a database as LMDB writes it (data version 1, 64-bit, native byte order). "Node" is LMDB's term for an
+/// entry in a page.
 ///
 ///     header  u64 page number, u16 unused, u16 flags, u16 end of the offsets, u16 beginning of the nodes
 ///     offsets u16 for each node, in key order
@@ -72,8 +73,8 @@ struct LMDBPage {
     }
 }
 
-/// The descriptor of a tree, as stored in the meta pages: u32, u16 flags, u16 depth, and then a u64 each for the branch
-/// pages, leaf pages, overflow pages, entries and root page number.
+/// The descriptor of a tree, as stored in the meta pages: a u32 that is not read here, u16 flags, u16 depth, then u64
+/// counts of the branch pages, leaf pages, overflow pages and entries, and the u64 root page number.
 struct LMDBTree {
     static let length = 48
     /// The root page number of an empty tree.

@@ -20,7 +20,7 @@ final class LMDBPageCheck {
 
     private enum KeyOrder {
         case bytes
-        /// Keys are integers in native byte order.
+        /// Keys are integers in native byte order. Only the free list has this order, so it also identifies that tree.
         case numbers
     }
 

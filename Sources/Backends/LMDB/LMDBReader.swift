@@ -60,7 +60,7 @@ extension LMDBReader.Transaction {
         commitCount = nil
     }
 
-    /// Releases the transaction's slot in the reader table.
+    /// Ends the transaction, and releases its slot in the reader table.
     mutating func releaseSlot() {
         if let handle { mdb_txn_abort(handle) }
         self = Self()
