@@ -6,7 +6,7 @@ import KVProtocols
 /// checksum and the number of parts, in 24 little-endian bytes. A part's key is
 /// `~~SECRET/OWNER/VERSION-CHECKSUM-COUNT/INDEX{TAG}`, where OWNER is a hash of the value's key and TAG selects the
 /// partition. Clients never learn the secret, so their keys and values cannot be mistaken for parts or stubs. Each
-/// value has its own part keys, so the previous value is intact until its stub is replaced.
+/// version of a value has its own part keys, so the previous version is intact until its stub is replaced.
 ///
 /// From release 0.5.0 on, a new secret ends with `signature`, so a stub is recognized even if the secret is lost. A
 /// client's value that looks like such a stub is itself stored as a part.
@@ -48,7 +48,7 @@ struct PartLayout: Sendable {
         prefix = Array("~~\(secret.map { String($0, radix: 16) }.joined())/".utf8)
     }
 
-    /// The upper bound of the part keys. It sorts after all parts, and before any other key that follows the parts.
+    /// A key that sorts after all part keys. A scan that resumes after it skips the parts, but no client's key.
     var partKeysUpperBound: Key { Key(unchecked: prefix + [UInt8(ascii: "~")]) }
 
     func encodedBytes(of stub: Stub) -> [UInt8] {
@@ -68,7 +68,7 @@ struct PartLayout: Sendable {
         PartitionDigest.hash(key, .zero, seed: secret.prefix(8).reduce(0) { $0 << 8 | UInt64($1) })
     }
 
-    /// The hash of the key to which a part belongs; `nil` unless `key` is the key of a part.
+    /// The hash of the key whose value the part belongs to; `nil` unless `key` is the key of a part.
     func ownerHash(ofPart key: Key) -> UInt64? {
         guard key.hasPrefix(prefix) else { return nil }
         let digits = key.bytes.dropFirst(prefix.count).prefix { $0 != UInt8(ascii: "/") }

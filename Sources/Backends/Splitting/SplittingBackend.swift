@@ -117,8 +117,8 @@ package final class SplittingBackend: StorageBackend {
     private func reassemble(_ stored: Record?, _ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         guard stored?.value?.count == PartLayout.stubLength else { return stored }
         guard let layout = layout.withLock({ $0 }) else { return try requireNotStub(stored) }
-        // A concurrent batch may be replacing the parts, so retry. The last attempt locks out batches, so its failure
-        // means corruption.
+        // A concurrent batch may be replacing the parts, so retry. The last attempt holds the lock that batches need,
+        // so a failure of that attempt means corruption.
         if let record = try joinParts(stored, partition, key, layout) { return record }
         if let record = try joinParts(backend.read(partition, key), partition, key, layout) { return record }
         return try index.withLock { _ throws(StorageError) in
@@ -129,8 +129,8 @@ package final class SplittingBackend: StorageBackend {
         }
     }
 
-    /// Returns `stored`, which is expected to be an ordinary record.
-    /// - Throws: `.damaged` if it is a stub that does not match this store's secret.
+    /// Returns `stored`. The caller has already ruled out a stub with this store's secret.
+    /// - Throws: `.damaged` if the value nevertheless has a stub's signature, which means that its secret was lost.
     private func requireNotStub(_ stored: Record?) throws(StorageError) -> Record? {
         guard !PartLayout.hasSignature(stored?.value) else { throw Self.lostSecretError }
         return stored
@@ -192,8 +192,8 @@ package final class SplittingBackend: StorageBackend {
 
     // MARK: Writing
 
-    /// Applies the batch, splitting long values. A crash can leave parts without a stub, which are deleted when the
-    /// node replays the batch from its journal.
+    /// Applies the batch, splitting long values. A crash can leave parts without a stub. Such parts are deleted when
+    /// the node replays the batch from its journal.
     package func apply(_ batch: [StorageOperation]) throws(StorageError) {
         try StorageOperation.validate(batch, partitions: partitions, maximumValueLength: Self.maximumValueLength)
         try index.withLock { index throws(StorageError) in

@@ -1,7 +1,7 @@
 package import KVProtocols
 package import KVMeasure
 
-/// The kind of operations that a `BenchCell` measures.
+/// A workload: the kind of operations that a `BenchCell` measures. Only `mixed` combines reads and writes.
 package enum BenchMix: String, Sendable, CaseIterable {
     case load, read, overwrite, scan, mixed, delete
 
@@ -35,7 +35,7 @@ package struct BenchPlan: Sendable {
     package var mixes = BenchMix.allCases
     /// The value sizes to measure, in bytes.
     package var valueSizes = [16, 100, 1024, 65536]
-    /// The numbers of concurrent callers to model. For writes, a batch of N operations stands for N callers.
+    /// The numbers of concurrent callers to model. N callers that write are modelled as one batch of N operations.
     package var writerCounts = [1, 64]
     /// The time limit of a cell, counting only the time spent in calls to the store. A cell ends earlier if it reaches
     /// `maximumOperationsPerCell`.
@@ -105,8 +105,8 @@ package struct BenchResult: Sendable {
     package var bytesWritten: UInt64?
     /// The bytes allocated in the directory after the measurement.
     package var bytesOnDisk: UInt64?
-    /// The number of keys that occupy `bytesOnDisk`. A slow store has fewer keys, because the mix that fills the store
-    /// stops at the time limit.
+    /// The number of keys that occupy `bytesOnDisk`. A slow store may have fewer keys than planned, because the `load`
+    /// mix stops at the time limit.
     package var storedKeys: Int?
     /// The growth in bytes of this process's private resident memory; `nil` if the system doesn't report it.
     package var privateMemoryGrowth: Int64?

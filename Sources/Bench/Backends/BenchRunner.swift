@@ -31,12 +31,12 @@ package struct BenchRunner: Sendable {
         self.directory = directory
     }
 
-    /// Returns the cells of one value size, in order. `part` is the index of the cell's number of writers in the sorted
-    /// `plan.writerCounts`. Each cell uses the store as the previous cell left it.
+    /// Returns the cells of one value size, in the order in which they run. `part` is the index of the cell's number of
+    /// writers in the sorted `plan.writerCounts`.
     private func cells(size: Int) -> [(cell: BenchCell, part: Int)] {
         BenchMix.allCases.filter(plan.mixes.contains).flatMap { mix in
-            // Each cell of the `load` mix starts with an empty store and fills it. The other mixes use the store that
-            // the last of those cells filled.
+            // Each cell of the `load` mix starts with an empty store and fills it. Every other cell reuses the store of
+            // the cell before it.
             plan.writerCounts.sorted().enumerated().map { (BenchCell(valueBytes: size, mix: mix, writers: $1), $0) }
         }
     }

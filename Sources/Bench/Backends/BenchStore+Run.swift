@@ -154,7 +154,7 @@ struct ReadLoop: Sendable {
         }
     }
 
-    /// Performs `count` further reads, and times them together.
+    /// Performs `count` reads, times them together, and adds them to `result`. Ignores the time and operation limits.
     mutating func runReads(_ reader: any BenchReader, count: Int) throws(StorageError) {
         let start = BenchClock.now()
         for _ in 0..<count { try read(reader) }

@@ -1,8 +1,8 @@
 package import KVProtocols
 import KVMeasure
 
-/// The keys of a benchmark, in the order in which a node flushes them: by partition, then by bytes. All stores that are
-/// measured with the same value size contain the same keys.
+/// The keys of a benchmark, sorted by partition and then by bytes, as a node sorts the writes that it flushes to its
+/// backend. All stores that are measured with the same value size contain the same keys.
 package struct BenchKeys: Sendable {
     /// The default number of partitions of a cluster.
     package static let partitionCount = 64
@@ -52,7 +52,7 @@ struct BenchWorkload: Sendable {
 
     var count: Int { keys.keys.count }
 
-    /// Returns puts of new records for the keys in `range`.
+    /// Returns puts of new records for the keys at the indexes in `range`, and updates the expected content.
     mutating func puts(_ range: some Sequence<Int>) -> [StorageOperation] {
         range.map { index in
             lastSequence += 1

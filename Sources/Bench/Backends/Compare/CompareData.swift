@@ -8,8 +8,8 @@ package struct CompareData: Sendable {
     package static let maximumKeyCount = 5_000_000
     package static let maximumValueBytes = 16 << 20
     package static let maximumSizeCount = 100
-    /// The limit in bytes on the keys and values that are sampled from a snapshot. It also limits generated values,
-    /// unless a key count is given.
+    /// The limit in bytes on the keys and values that are sampled from a snapshot. It also limits the total size of
+    /// generated values, unless a key count is given.
     package static let budgetBytes = 128 << 20
 
     let keys: BenchKeys

@@ -7,9 +7,9 @@ struct CompareExclusion {
     static let footnoteMarker = "*"
     private static let maximumDetailLength = 400
 
-    /// The explanation in one sentence, without details.
+    /// The explanation in one sentence, without error messages.
     let summary: String
-    /// The explanation with the messages of the durability check and of a failed measurement.
+    /// The explanation, including any error messages from the durability check and the measurement.
     let details: String
     /// The command that tests the backend, quoted for a shell.
     let command: String

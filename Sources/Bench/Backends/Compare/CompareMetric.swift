@@ -20,8 +20,8 @@ package enum CompareMetric: String, CaseIterable, Codable, Sendable {
 
     var isHigherBetter: Bool { [.reads, .writes, .mixed].contains(self) }
 
-    /// The smallest difference between two backends that matters. A difference must reach both the factor and the
-    /// amount, which is in the metric's unit.
+    /// The smallest difference between two backends that matters. The larger value must be at least `factor` times the
+    /// smaller, and exceed it by more than `amount`, which is in the metric's unit.
     var margin: (factor: Double, amount: Double) {
         switch self {
         case .reads, .writes, .mixed: (1.25, 0)

@@ -6,7 +6,8 @@ package struct ComparePlan: Codable, Sendable {
     /// The percentage of reads in the mixed workload.
     package var readPercent = 90
     package var rounds = 5
-    /// How long reads are timed in each round. Writes have a fixed count, so that all stores stay identical.
+    /// How long reads are timed in each round. Writes are limited by count instead of time, so that all stores keep the
+    /// same content.
     package var readSeconds = 0.3
 
     package init() {}
@@ -21,8 +22,8 @@ package struct ComparePlan: Codable, Sendable {
     }
 }
 
-/// The writes of a benchmark that compares backends. They depend only on the data set, so every backend receives the
-/// same batches.
+/// The writes of a benchmark that compares backends, as batches of key indexes. The batches depend only on the data
+/// set, so every backend receives the same ones.
 struct CompareBatches {
     private let keyCount: Int
     private let totalBytes: Int

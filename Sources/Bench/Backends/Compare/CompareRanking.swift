@@ -36,8 +36,8 @@ package enum CompareRanking {
     package static func best(at metric: CompareMetric, among all: [CompareRow]) -> [CompareRow] {
         let rows = ranked(all)
         let unbeaten = rows.filter { row in !rows.contains { beats($0, row, at: metric) } }
-        // `beats` is not transitive, because different rounds can decide different pairs. In a cycle, every row may be
-        // beaten.
+        // `beats` is not transitive, because each pair of backends may be decided by different rounds. If the wins form
+        // a cycle, no row may be left unbeaten, and then all rows tie.
         return unbeaten.isEmpty ? rows : unbeaten
     }
 

@@ -3,8 +3,8 @@ package import KVProtocols
 /// Draws a uniform sample from a stream of keys and values. It holds at most 125% of its key and byte limits, plus one
 /// entry.
 ///
-/// The sampler keeps the keys with the lowest hashes. The sample therefore depends neither on the order of the stream
-/// nor on the sizes of the values, and is the same in every run.
+/// The sampler keeps the keys with the lowest hashes. The sample therefore does not favour small values or depend on
+/// the order of the stream, and is the same in every run.
 package struct CompareSampler {
     private struct Entry {
         let hash: UInt64
@@ -17,8 +17,8 @@ package struct CompareSampler {
     private let maximumKeys: Int
     private let maximumBytes: Int
     private var entries: [Entry] = []
-    /// The hash at which the last eviction cut the sample. Keys with this or a higher hash are rejected, because
-    /// admitting them into leftover space would favour small values.
+    /// The lowest hash that was evicted to stay within the limits. Keys with this or a higher hash are rejected,
+    /// because admitting them into leftover space would favour small values.
     private var cutoffHash: UInt64?
     /// The length of the keys and values in memory.
     package private(set) var heldBytes = 0

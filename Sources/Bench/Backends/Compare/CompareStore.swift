@@ -79,8 +79,9 @@ package struct CompareStore {
         return workload
     }
 
-    /// Applies the batches, reopens and verifies the store, and returns its bytes on disk. The store is reopened first
-    /// because backends truncate their own logs when they restart.
+    /// Applies the batches, reopens and verifies the store, and returns its bytes on disk. The store is reopened before
+    /// it is measured, because backends truncate their own logs when they restart. `name` describes the batches in the
+    /// error of a failed verification.
     private func applyAndMeasureDisk(
         _ workload: BenchWorkload, _ batches: [[Int]], _ name: String, _ progress: (Double) -> Void,
         operations: (inout BenchWorkload, [Int]) -> [StorageOperation]
