@@ -58,7 +58,7 @@ public final class PluginBackend: StorageBackend {
         try adapter.read(partition, key)
     }
 
-    /// See `StorageBackend.version`. Requests only the first 38 bytes of the record.
+    /// See `StorageBackend.version`. Requests only the record's header, which is its first 38 bytes.
     public func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
         try adapter.version(partition, key)
     }
@@ -71,8 +71,9 @@ public final class PluginBackend: StorageBackend {
     /// See `StorageBackend.scan`.
     public func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage { try adapter.scan(request) }
 
-    /// See `StorageBackend.apply`. Copies the batch once. A failure poisons the backend, which must then be reopened,
-    /// unless the plugin interface allows further calls after that error, as it does after `.full`.
+    /// See `StorageBackend.apply`. Copies the batch once. A failure poisons the backend: it rejects further calls until
+    /// it is reopened. The exceptions are the errors after which the plugin interface allows further calls, such as
+    /// `.full`.
     public func apply(_ batch: [StorageOperation]) throws(StorageError) { try adapter.apply(batch) }
 
     /// See `StorageBackend.statistics`. The plugin's statistics, and the free space of the file system.

@@ -14,7 +14,7 @@ struct PluginLibrary: Sendable {
     /// The function `kv_backend_options`; `nil` if the library omits it.
     let optionsFunction: PluginOptions.OptionsFunction?
 
-    /// The function pointers of the plugin's table, all of which are non-null.
+    /// The function pointers that the plugin exports in its `kv_backend_table`, all of which are non-null.
     struct Functions: Sendable {
         typealias Open =
             @convention(c) (

@@ -57,6 +57,7 @@ enum PluginOpener {
     private struct CStringBuffer {
         private(set) var bytes: [CChar] = []
 
+        /// Appends `text`. The `description` names it in the error that is thrown if it contains a NUL.
         /// - Returns: the offset of the string in the buffer.
         mutating func append(_ text: String, _ description: String) throws(StorageError) -> Int {
             guard !text.utf8.contains(0) else { throw StorageError(.invalid, "\(description) contains a NUL") }

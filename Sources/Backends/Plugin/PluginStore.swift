@@ -115,8 +115,8 @@ extension RawMapID {
 }
 
 extension kv_span {
-    /// The span's bytes. An invalid span is treated as empty, so that its pointer is not dereferenced. This is
-    /// unambiguous, because no stored key or value is empty.
+    /// The span's bytes. An invalid span is treated as empty, so that its pointer is not dereferenced. It can't be
+    /// mistaken for valid data, because no stored key or value is empty.
     fileprivate var buffer: UnsafeRawBufferPointer {
         let isValid = bytes != nil && 0...Int(Int32.max) ~= count
         return UnsafeRawBufferPointer(start: bytes, count: isValid ? count : 0)

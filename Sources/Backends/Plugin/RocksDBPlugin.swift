@@ -45,7 +45,8 @@ public enum RocksDBPlugin {
     /// The entry for the registry. Its `open` and `describe` throw `.unsupported` if the library is not installed.
     /// - Parameter directories: where to look for the library; by default, the standard places for this binary.
     public static func factory(searching directories: [String]? = nil) -> BackendFactory {
-        // Resolved now, because an upgrade can replace the binary while the process runs.
+        // The binary's path is resolved now instead of in `open`, because an upgrade can replace the binary while the
+        // process runs.
         let directories = directories ?? self.directories(binary: binaryPath())
         return BackendFactory(
             type: type, summary: "RocksDB, an optional plugin: compact, for data much larger than memory",

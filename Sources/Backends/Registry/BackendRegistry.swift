@@ -41,21 +41,24 @@ public enum BackendRegistry {
     /// The backend for new configurations: `lmdb`, unless it was not compiled in.
     public static let defaultType = ["lmdb", "sqlite"].first { isInstalled(type: $0) } ?? "file"
 
-    /// Whether this machine can use the type: true for compiled-in types, including `plugin`, and for `rocksdb` if its
-    /// library loads. False for an unknown type.
+    /// Whether this machine can use the type: true for compiled-in types, and for `rocksdb` if its library loads.
+    /// Always true for `plugin`, whose `loadsLibrary` flag means that the configuration names the library. False for an
+    /// unknown type.
     public static func isInstalled(type: String, in list: [BackendFactory] = standard) -> Bool {
         guard let factory = list.first(where: { $0.type == type }) else { return false }
         return factory.loadsLibrary || (try? factory.describe([:])) != nil
     }
 
-    /// Returns the backend type to configure for a directory with this `FolderMarker`. Returns `nil` if the marker
-    /// belongs to a plugin other than RocksDB, because such a directory also needs a `library` setting.
+    /// Returns the backend type to configure for a directory whose `FolderMarker` records the type `marker`. Returns
+    /// `nil` if the marker belongs to a plugin other than RocksDB, because such a directory also needs a `library`
+    /// setting.
     public static func type(forMarker marker: String) -> String? {
         if marker == RocksDBPlugin.marker { return RocksDBPlugin.type }
         return marker.hasPrefix("plugin:") ? nil : marker
     }
 
-    /// The `FolderMarker` that a backend writes with these options. Loads the library of a `plugin`.
+    /// The type that a backend with these options records in its `FolderMarker`, such as `lmdb` or `plugin:rocksdb`.
+    /// Loads the library of a `plugin`.
     package static func marker(
         type: String, options: [String: OptionValue], in list: [BackendFactory] = standard
     ) throws(StorageError) -> String {
@@ -64,7 +67,7 @@ public enum BackendRegistry {
         return try PluginBackend.directoryType(BackendContext(path: "", partitions: 1, options: options))
     }
 
-    /// Describes which files in a data directory belong to the backend with this `FolderMarker`.
+    /// Describes which files belong to the backend in a data directory whose `FolderMarker` records the type `marker`.
     package static func files(marker: String, in list: [BackendFactory] = standard) -> BackendFiles {
         list.first { $0.type == type(forMarker: marker) }?.files ?? .unknown
     }
@@ -117,6 +120,9 @@ public enum BackendRegistry {
         do throws(StorageError) {
             // A store that already has split values needs the wrapper even if the backend's limit is now high enough,
             // as it may be in a newer build of a plugin.
+            //
+            // The wrapper calls the closure below before it splits its first value. The closure returns the random
+            // number with which the wrapper tells its own records from clients' data.
             let hasSplitValues = try FolderMarker.hasSplitValues(context.path)
             guard hasSplitValues || backend.capabilities.maximumValueLength < SplittingBackend.maximumValueLength else {
                 return backend

@@ -9,8 +9,9 @@ import KVSystem
 public enum FolderMarker {
     static let fileName = ".backend-type"
     private static let baseFormat = 1
-    /// The marker format for a store in which `SplittingBackend` has split long values into parts. A release before
-    /// 0.4.0 would return the stubs that replace such values to clients, so it must reject the directory.
+    /// The marker format for a store in which `SplittingBackend` has split long values into parts. The key of such a
+    /// value holds only a short stub. A release before 0.4.0 would return that stub to clients, so it must reject the
+    /// directory.
     private static let splitValuesFormat = 2
 
     /// Wraps `factory`, so that `open` first checks the directory's marker, or writes one if it is missing.

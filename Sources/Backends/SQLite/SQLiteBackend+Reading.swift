@@ -12,7 +12,8 @@ extension SQLiteBackend {
         }
     }
 
-    /// See `StorageBackend.version`. O(log n); the value is not loaded.
+    /// See `StorageBackend.version`. O(log n). The value is not loaded, so every header is decoded like a tombstone's,
+    /// which has the same version field.
     public func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
         try find(.readVersion, partition, key) { row throws(StorageError) in
             guard let header = row.header(isTombstone: true) else {

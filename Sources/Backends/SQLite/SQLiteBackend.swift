@@ -62,7 +62,9 @@ public final class SQLiteBackend: StorageBackend {
         file = "\(path)/\(SQLiteSchema.fileName)"
         let readerCount = Int(try SQLiteBackend.readersOption.integer(in: context.options))
         try SQLiteFiles.create(file)
-        // Each process that uses the WAL index locks byte 128 of that file (UNIX_SHM_DMS in SQLite's os_unix.c).
+        // Keeps a write to the memory-mapped WAL index (the `-shm` file) from crashing the process on a full disk. The
+        // call needs a byte that every process using the file locks, which is byte 128 (UNIX_SHM_DMS in SQLite's
+        // os_unix.c).
         kv_faults_protect_mapping("\(SQLiteSchema.fileName)-shm", 128)
         let opened: SQLiteWriter
         do throws(SQLiteError) {
@@ -179,10 +181,10 @@ public final class SQLiteBackend: StorageBackend {
         isLogPinned.store(writer.isLogPinned, ordering: .relaxed)
     }
 
-    /// Checkpoints the log between batches, because no further batch may come to trigger a checkpoint. This is needed
-    /// in two cases:
+    /// Checkpoints the log between batches. Normally a batch triggers the checkpoint, but there might not be another
+    /// batch. This is needed in two cases:
     ///
-    /// - A reader kept the log from restarting, and may have finished since.
+    /// - A reader kept the log from restarting (being overwritten from its beginning), and may have finished since.
     /// - The disk has less free space than the log occupies. The log keeps the space that it once needed, up to
     ///   `journal_size_limit`, so it is truncated to release that space for values.
     func checkpointIfNeeded() throws(StorageError) {
@@ -227,7 +229,7 @@ public final class SQLiteBackend: StorageBackend {
         }
     }
 
-    /// Closes and removes the database and its side files.
+    /// Closes and removes the database and its `-wal`, `-shm` and `-journal` files.
     public func destroy() throws(StorageError) {
         try requireNotPoisoned()
         try withWriter { _ throws(StorageError) in }

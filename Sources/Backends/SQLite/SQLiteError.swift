@@ -13,7 +13,9 @@ struct SQLiteError: Error {
 
     init(code: Int32, connection: OpaquePointer?) {
         self.code = code
-        // SQLite keeps the last `errno` even after an error of another kind, so use it only for I/O errors.
+        // SQLite keeps the last `errno` even after an error of another kind, so use it only for I/O errors. For a
+        // failed write, prefer the `errno` of the write-ahead log (`kv_log_errno`), which `sqlite3_system_errno` lacks
+        // after a commit.
         let isSystemError = [SQLITE_IOERR, SQLITE_CANTOPEN].contains(code & 0xFF)
         let walErrno = connection.map { code == SQLiteError.failedWriteCode ? kv_log_errno($0) : 0 } ?? 0
         systemErrno = connection.map { walErrno == 0 && isSystemError ? sqlite3_system_errno($0) : walErrno } ?? 0

@@ -37,9 +37,10 @@ enum SQLiteFiles {
         }
     }
 
-    /// Syncs the write-ahead log, which opening normally truncates, and the directory's entries. Without this sync, the
-    /// beginning of an older log, left incomplete by a failed sync, might reappear. SQLite syncs the directory too, but
-    /// doesn't report a failure.
+    /// Syncs the write-ahead log and the directory's entries.
+    ///
+    /// Opening the backend normally truncates the log. If the truncation were not synced, the beginning of the old log,
+    /// left incomplete by a failed sync, might reappear. SQLite syncs the directory too, but doesn't report a failure.
     static func sync(_ directory: String) throws(StorageError) {
         try sync("\(directory)/\(SQLiteSchema.fileName)-wal", O_RDWR)
         try sync(directory, O_RDONLY | O_DIRECTORY)
@@ -87,7 +88,7 @@ enum SQLiteFiles {
         return FreeBytes.of(blocks: disk.f_blocks, available: disk.f_bavail, blockSize: disk.f_frsize)
     }
 
-    /// Removes the database and any side files that exist.
+    /// Removes the database and its `-wal`, `-shm` and `-journal` files, if they exist.
     static func remove(_ file: String) throws(StorageError) {
         for suffix in [""] + SQLiteSchema.sideFileSuffixes where unlink(file + suffix) != 0 && errno != ENOENT {
             throw systemError(errno, "cannot remove the database", path: file + suffix)

@@ -1,12 +1,12 @@
 #if SQLite
 import CSQLite
 
-/// Allocates a transaction's new pages in the database file before the transaction commits to the log.
+/// Allocates a transaction's new pages in the database file before the transaction commits to the write-ahead log.
 ///
-/// SQLite would allocate the pages only at the next checkpoint. If the disk is full by then, the log can never be
-/// restarted, and there is no space to log the deletes that would free pages.
+/// SQLite would allocate the pages only at the next checkpoint. If the disk is full by then, the checkpoint can never
+/// complete. The log's space then can't be reused, so there is no space to log the deletes that would free pages.
 struct SQLitePreallocator {
-    /// The size of the database in pages at the last commit, and in the open transaction.
+    /// The size of the database in pages at the last commit.
     private var committedPages: Int64?
     private var pendingPages: Int64?
 
@@ -20,8 +20,8 @@ struct SQLitePreallocator {
         let pages: Int64 = try connection.queryInteger("PRAGMA page_count")
         pendingPages = pages
         guard pages > committedPages ?? 0 else { return }
-        // Write the transaction's pages to the log first. If the allocation then fails, deletes can use the space that
-        // the log has gained.
+        // Write the transaction's pages to the log first, which grows the log file as needed. If the allocation then
+        // fails, later deletes can be logged in that space.
         let flushCode: Int32 = sqlite3_db_cacheflush(connection.handle)
         guard flushCode == SQLITE_OK else {
             var error: SQLiteError = SQLiteError(code: flushCode, connection: connection.handle)

@@ -38,8 +38,9 @@ enum SQLiteSchema {
             // `SQLiteWriter`. The writer replaces SQLite's hook and runs the checkpoints itself, so that it sees their
             // errors.
             //
-            // `secure_delete` is set because Debian's library overwrites deleted content by default. Each deletion
-            // would then write as many bytes as the value has, and use up the remaining space on a full disk.
+            // `secure_delete = FAST` overrides the default of Debian's library, which overwrites all deleted content.
+            // With that default, each deletion would write as many bytes as the value has, and use up the remaining
+            // space on a full disk.
             try connection.execute(
                 """
                 PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
@@ -110,11 +111,12 @@ enum SQLiteSchema {
         }
 
         /// The SQL for the `.rowids` format, or `nil` if the query is the same in both formats. In `.rowids`, a corrupt
-        /// index entry can lead to the row of another key. A query that verifies the value's checksum would detect
-        /// that. The queries here verify no checksum, so they compare the row's key with the index entry's key instead.
+        /// index entry can lead to the row of another key. A query whose result is verified against the record's
+        /// checksum detects that. Writes and queries that load no value verify no checksum, so they compare the row's
+        /// key with the index entry's key instead.
         private var keyCheckingSQL: String? {
-            // If the keys differ, a read gets the node number -1, which makes the header invalid, and a write stores a
-            // NULL checksum, which violates a constraint.
+            // If the keys differ, a read gets -1 for `ballot_node`, which makes the header invalid, and a write stores
+            // a NULL checksum, which violates a constraint.
             let headerColumns = "r.ballot_counter, ifnull(r.ballot_node, -1), r.sequence, r.expires_at_ms, r.checksum"
             let fromClause = """
                 FROM records AS i INDEXED BY \(SQLiteFormat.keyIndexName) LEFT JOIN records AS r NOT INDEXED

@@ -10,8 +10,8 @@ extension SQLiteWriter {
     private static let maximumCheckedPages = 1 << 18
 
     /// Checks that the database was not truncated. SQLite detects only whole missing pages, and reads a missing part of
-    /// the last page as zeros, so the keys there would silently be absent. While SQLite's write-ahead log is not empty,
-    /// the database file may legitimately lack pages.
+    /// the last page as zeros, so the keys there would silently be absent. The check passes while SQLite's write-ahead
+    /// log is not empty, because the database file may then legitimately lack pages.
     func requireNotTruncated(_ file: String) throws(StorageError) {
         guard kv_missing_bytes(connection.handle) > 0, SQLiteFiles.diskUsage(of: "\(file)-wal") == 0 else { return }
         throw StorageError(

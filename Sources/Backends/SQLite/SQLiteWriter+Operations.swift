@@ -30,9 +30,9 @@ extension SQLiteWriter {
 
     /// Stores a record, and returns the change in the number of records.
     ///
-    /// A plain update is cheaper, but works only for an existing key. The upsert works for any key, and reports whether
-    /// it replaced a record. Inserts mostly follow inserts, and overwrites follow overwrites, so the update is tried
-    /// first only if the previous put replaced a record.
+    /// The statement `.update` is cheaper, but works only for an existing key. The upsert `.put` works for any key, and
+    /// reports whether it replaced a record. Consecutive puts tend to be all inserts or all overwrites, so `.update` is
+    /// tried first only if the previous put replaced a record.
     private func put(_ partition: PartitionID, _ key: Key, _ record: Record) throws(SQLiteError) -> Int64 {
         if lastPutReplaced {
             try bindAndRun(connection.statement(.update), partition, key, record)

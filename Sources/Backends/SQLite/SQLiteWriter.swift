@@ -31,9 +31,9 @@ final class SQLiteWriter: @unchecked Sendable {
     /// Whether another program has been reading for so long that the log can't restart.
     var isLogPinned: Bool { nextRestartThresholdPages > restartThresholdPages }
 
-    /// The name of an SQL function that returns its argument and counts its calls. The upsert calls it only when it
-    /// replaces a record, which SQLite itself doesn't report, so no second statement is needed to find out. Only the
-    /// write connection defines the function.
+    /// The name of an SQL function that returns its argument and counts its calls. SQLite doesn't report whether an
+    /// upsert (`SQLiteSchema.Query.put`) replaced a record. The upsert therefore calls this function only in that case,
+    /// which saves a second statement. Only the write connection defines the function.
     static let replacementCounterFunction = "kv_replaced"
     /// Whether the last put replaced a record.
     var lastPutReplaced = false
@@ -142,10 +142,11 @@ final class SQLiteWriter: @unchecked Sendable {
             preallocator.didCommit()
         } catch {
             try rollBack(after: error)
-            // After a disk-full error, the batch counts as rolled back: a full disk fails the commit before the log's
-            // commit record is written, and a failed sync reports a different code. Only a lack of space for the WAL
-            // index is detected after the commit record is written. Recovery after a crash may then restore the batch,
-            // which leads to the same state as retrying the batch.
+            // After a disk-full error, the batch counts as rolled back, because a full disk fails the commit before the
+            // log's commit record is written. A failed sync never counts as a disk-full error.
+            //
+            // There is one exception: a lack of space for the WAL index is detected after the commit record is written.
+            // Recovery after a crash may then restore the batch, which leads to the same state as retrying the batch.
             guard error.isDiskFull || error.isBusy else { throw .unknown(error) }
             throw .rolledBack(error)
         }
@@ -199,10 +200,10 @@ final class SQLiteWriter: @unchecked Sendable {
     /// Makes the transactions in an earlier process's log durable. Checkpoints the entire log into the database and
     /// truncates the log. Must run before anything is read.
     ///
-    /// A process that exited before its log was synced, or because the sync failed, leaves transactions that are
-    /// visible but may not be on disk. Later transactions would be appended after them, and a power failure would lose
-    /// them all. Syncing the log again is not enough, because after a failed sync the kernel marks the unwritten pages
-    /// as clean. The visible transactions are therefore written again.
+    /// The earlier process may have exited before it synced its log, or after the sync failed. It then leaves
+    /// transactions that are visible but may not be on disk. New transactions would be appended after them, and a power
+    /// failure would lose both the old and the new ones. Syncing the log again is not enough, because after a failed
+    /// sync the kernel marks the unwritten pages as clean. The visible transactions are therefore written again.
     ///
     /// If another program is reading from the log, or the disk has no space for the checkpoint, the log is rewritten in
     /// place.
