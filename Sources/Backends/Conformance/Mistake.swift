@@ -1,5 +1,5 @@
-/// Common mistakes in backends. Each raw value is advice that is shown with a failure, in terms of the functions that
-/// backend authors implement. `ByteStore`'s `write` corresponds to `apply` in a C plugin or a `StorageBackend`.
+/// Common mistakes in backends. Each raw value is advice that is shown with a failure. In that advice, "a write" means
+/// `write` in a `ByteStore`, and `apply` in a C plugin or a `StorageBackend`.
 enum Mistake: String, CaseIterable {
     case absentKey = """
         a read of an absent key must succeed without a value. Do not report it as an error, as an empty value, or \

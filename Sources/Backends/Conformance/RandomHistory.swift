@@ -27,7 +27,8 @@ public struct RandomHistory: Sendable {
         }
     }
 
-    /// Generates the next batch of 1 to 40 operations, which rarely include a wipe. Updates `records` and `metadata`.
+    /// Generates the next batch of 1 to 40 operations, and updates `records` and `metadata`. A few operations wipe a
+    /// whole partition.
     public mutating func nextBatch() -> [StorageOperation] {
         let batch = (0..<1 + random.below(40)).map { _ in nextOperation() }
         for operation in batch { applyToModel(operation) }

@@ -11,8 +11,8 @@ package enum StoreLocation: Sendable {
     /// Determines the location: copies the directory of a new store, writes to the original, and checks whether the
     /// write is visible through the copy. If it is, the data is outside the directory.
     /// - Returns: `nil` if the backend itself fails. The caller will detect that failure when it uses the backend.
-    /// - Throws: if the options refer to a store that cannot be deleted, or that is not empty. A non-empty store is
-    ///   left unchanged.
+    /// - Throws: if `options` select an external store whose data `destroy` does not delete, or if the store is not
+    ///   empty. A non-empty store is left unchanged.
     package static func detect(
         _ factory: BackendFactory, options: [String: OptionValue], in parent: String
     ) throws(ConformanceFailure) -> StoreLocation? {

@@ -10,7 +10,7 @@ package enum Threads {
     }
 
     /// Runs each closure on a separate thread, and waits for all of them.
-    /// - Throws: the first error in the order of the closures.
+    /// - Throws: if several closures throw, the error of the one that comes first in `bodies`.
     static func run(_ bodies: [@Sendable () throws -> Void]) throws {
         let outcomes: [Result<Void, any Error>]
         do throws(StorageError) {

@@ -1,15 +1,16 @@
 import KVProtocols
 
-/// Opens a store in the state that a simulated power cut left, and checks it against the backend contract.
+/// Opens a store from the files that a simulated power cut left, and checks it against the backend contract.
 ///
-/// A moment is a position between two events of the trace; see `CrashModel.moments`.
+/// A `CrashState` describes those files, and a `ReferenceState` describes the store's content (records and metadata). A
+/// moment is a position between two events of the trace, the recorded file system changes of a worker process.
 struct CrashCheck {
     let factory: BackendFactory
     let options: [String: OptionValue]
     let model: CrashModel
     let workload: Workload
     private let keys: [Key]
-    /// The expected state before each batch, and after the last batch.
+    /// The expected content before each batch, and after the last batch.
     private let expectedStates: [ReferenceState]
 
     init(_ factory: BackendFactory, _ options: [String: OptionValue], _ model: CrashModel, _ workload: Workload) {
@@ -61,7 +62,8 @@ struct CrashCheck {
         try ReferenceState(reading: backend, keys: keys, names: Workload.metadataNames)
     }
 
-    /// The state that must survive a power cut at `moment`, and the interrupted batch, parts of which may survive too.
+    /// The content that must survive a power cut at `moment` (`before`), and the batch that the cut interrupts, if any.
+    /// Parts of that batch may survive too.
     private func requiredState(at moment: Int) -> (before: ReferenceState, batch: [StorageOperation]?) {
         let batchInProgress = model.batchInProgress(at: moment)
         guard let recovered = model.recoveredOperationCount(at: moment) else {
@@ -75,7 +77,8 @@ struct CrashCheck {
     }
 
     /// For a trace in which one worker process was killed and a second worker reopened its files: checks that the
-    /// second worker read a state that the first worker had stored.
+    /// second worker found all acknowledged batches, plus at most a permitted part of the batch that the kill
+    /// interrupted.
     func checkRecoveredState(isAtomic: Bool) throws {
         guard let moment = model.moments.first(where: { model.recoveredOperationCount(at: $0) != nil }),
             let recovered = model.recoveredOperationCount(at: moment)
@@ -84,7 +87,7 @@ struct CrashCheck {
         try compare(found, requiredState(at: moment - 1), isAtomic: isAtomic, hasOutOfOrderLoss: false)
     }
 
-    /// Checks that `found` is the state that must have survived, plus a permitted part of the interrupted batch.
+    /// Checks that `found` is the content that must have survived, plus a permitted part of the interrupted batch.
     /// - Parameter hasOutOfOrderLoss: whether entries of one directory survived although earlier entries of another
     ///   directory were lost. In that case, any subset of a non-atomic batch may be present.
     private func compare(

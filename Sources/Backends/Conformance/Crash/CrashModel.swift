@@ -3,6 +3,7 @@
 /// Writes that a barrier (sync) covers survive. Any combination of the other changes to content, lengths and attributes
 /// may be lost, and a write may be torn. Changes to directory entries keep their order, as on a journaling file system:
 /// a prefix of them survives, and that prefix includes at least the changes whose directory was synced.
+/// `CrashState.lostEntryChanges` describes the exception to this order.
 struct CrashModel {
     let trace: DiskTrace
     /// The indexes of the events that change directory entries.
@@ -88,7 +89,7 @@ struct CrashModel {
         return directories.sorted { $0.key < $1.key }.map(\.value)
     }
 
-    /// Whether the barrier at `index` made anything durable, so that a power cut could undo more without it.
+    /// Whether the barrier (sync) at `index` made at least one event durable that was not durable before.
     func isEffective(barrier index: Int) -> Bool { durableFrom.contains(index) }
 
     /// The paths of the directories and files in the store's directory after the first `count` directory entry changes,
@@ -181,7 +182,7 @@ struct CrashState {
         }
     }
 
-    /// The sectors of a torn write that are lost entirely.
+    /// The numbers of the 512-byte sectors in which no byte of a torn write survives.
     static func lostSectors(of count: Int, at offset: Int, _ tear: Tear) -> Range<Int> {
         let boundary = offset + (tearOffset(offset, count) ?? 0)
         let end = (offset + max(count, 1) - 1) / 512 + 1

@@ -5,7 +5,8 @@ import KVProtocols
 struct CrashPlan {
     private let model: CrashModel
     private let maximumStateCount: Int
-    /// The maximum number of unsynced events per moment that are lost, kept or torn individually.
+    /// The maximum number of unsynced events per moment that get crash states of their own: one that loses only this
+    /// event, one that loses all the others, and, for a write, one for each way to tear it.
     private let maximumEventsPerMoment: Int
     /// The number of random subsets of the unsynced events that are lost at each moment.
     private let randomSubsetCount: Int
@@ -28,7 +29,8 @@ struct CrashPlan {
     ) {
         self.model = model
         self.maximumStateCount = maximumStateCount
-        // After a kill, later moments come first, because among equal disk images they have the strictest requirements.
+        // After a kill, visit later moments first. Of the moments that leave the same disk image, the latest requires
+        // the most content to survive.
         moments = restartMoments.map { $0.reversed() } ?? Array(model.moments)
         killEvent = restartMoments?.lowerBound ?? 0
         maximumEventsPerMoment = isLong ? 40 : 10

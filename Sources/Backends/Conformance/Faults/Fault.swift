@@ -41,16 +41,17 @@ enum FaultKind: String, CaseIterable {
     }
 }
 
-/// A system call into which a fault was, or can be, injected.
+/// A system call at which a fault can be injected, or at which the worker process can be killed.
 struct FaultPoint {
-    /// The zero-based number of the call among those that this kind of fault affects.
+    /// The zero-based number of the call among the candidates: the calls that one kind of fault affects or, for a kill,
+    /// the syncs.
     var number: Int
     /// The worker's step at the time of the call, as given by its last mark (progress report).
     var phase: ProgressMark
     var callDescription: String
 
-    /// A key that groups similar calls, to distinguish rare calls from frequent calls. It consists of the system call,
-    /// the directory and the suffix of the file name.
+    /// A key that is equal for similar calls, so that `sample` can include rare kinds of calls. It consists of the
+    /// system call, the file's directory and the suffix of the file's name.
     var similarityKey: String {
         let parts = callDescription.split(separator: "/", omittingEmptySubsequences: false)
         let name = parts.last ?? ""
@@ -122,7 +123,7 @@ final class FaultObserver: TraceObserver {
         if let point = syncsInProgress.removeValue(forKey: call.thread), !newEvents.isEmpty {
             syncEventIndexes[point] = newEvents.endIndex - 1
         }
-        // Once the backend's operation has failed or succeeded, the disk has space again.
+        // A simulated full disk lasts only until the backend's current operation fails or succeeds.
         if isDiskFull, case .mark(let mark)? = newEvents.last {
             switch mark {
             case .rejected, .acknowledged, .opened, .closed, .finishedReading: isDiskFull = false
@@ -147,8 +148,7 @@ final class FaultObserver: TraceObserver {
     }
 
     /// A space followed by the path of the file that a call affects; empty if there is no such file. The text becomes
-    /// part of `FaultPoint.callDescription`. From that, `FaultPoint.similarityKey` drops the parts of the path that
-    /// differ between records, so that frequent kinds of calls do not crowd out rare kinds in `FaultPoint.sample`.
+    /// part of `FaultPoint.callDescription`, from which `FaultPoint.similarityKey` is derived.
     private func describeFile(_ call: SystemCall) -> String {
         let directoryEntry: (directory: DiskObjectID, name: String)?
         switch call.kind {

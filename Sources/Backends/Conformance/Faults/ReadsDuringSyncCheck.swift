@@ -1,8 +1,8 @@
 import Glibc
 import KVProtocols
 
-/// Pauses each sync of a batch until another thread of the worker process has run a complete round of reads. If reads
-/// wait for the sync, both threads block, and only the worker's timeout detects the deadlock.
+/// Pauses each sync of a batch until another thread of the worker process has run a complete round of reads. If the
+/// backend makes reads wait for the sync, both threads block, and only the worker's timeout detects the deadlock.
 final class SyncPausingObserver: TraceObserver {
     private let recorder: DiskRecorder
     /// Whether a sync is paused now.

@@ -157,7 +157,8 @@ private struct ScriptGenerator {
     }
 
     private mutating func record(_ key: Key, _ value: [UInt8]?) -> Record {
-        // Some versions are older than their predecessors, because a backend must not compare versions.
+        // Some records get an older version than earlier records, to check that the backend stores them without
+        // comparing versions.
         sequence += 1
         let counter = random.below(6) == 0 ? 0 : sequence
         return Record(

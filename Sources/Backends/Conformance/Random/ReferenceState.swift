@@ -67,8 +67,8 @@ struct ReferenceState: Equatable {
 
     // MARK: Reading a backend
 
-    /// Reads the backend's entire content. Reads each record through scans with and without values, `read` and
-    /// `version`, and compares the results.
+    /// Reads the backend's entire content. Reads each record in four ways, and compares the results: a scan with
+    /// values, a scan without values, `read` and `version`.
     /// - Parameters:
     ///   - keys: keys to read individually, even if scans do not return them.
     ///   - names: the metadata names that may exist in any scope.

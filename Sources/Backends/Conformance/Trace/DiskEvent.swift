@@ -16,8 +16,8 @@ enum DiskEvent {
     /// Swaps the names of two files or directories.
     case exchange(in: DiskObjectID, name: String, with: DiskObjectID, otherName: String)
     case remove(in: DiskObjectID, name: String)
-    /// A sync. It makes the events that are within the barrier's scope durable, if their index in the trace is less
-    /// than `covers`.
+    /// A sync, with its scope and the number of events that were recorded before it started. Of those events, it makes
+    /// the ones within its scope durable. For a synchronous write, the number includes the write itself.
     case sync(DiskBarrier, covers: Int)
     /// A progress report that the traced process wrote.
     case mark(ProgressMark)

@@ -76,7 +76,7 @@ extension DiskRecorder {
         guard let file = objectOfDescriptor(call, 0) else { return }
         if call.kind == .ftruncate { return append(.resize(file, length: call.integer(1))) }
         // The mode bits are `FALLOC_FL_KEEP_SIZE` (1), `FALLOC_FL_PUNCH_HOLE` (2) and `FALLOC_FL_ZERO_RANGE` (0x10).
-        // Other modes move content.
+        // Other modes can shift bytes within the file, which a trace cannot represent.
         let mode = call.integer(1)
         guard mode & ~0x13 == 0 else { return recordGap("fallocate with mode \(mode) cannot be traced") }
         if mode & 0x12 != 0 {

@@ -9,8 +9,8 @@ final class DiskRecorder: TraceObserver {
     }
 
     private(set) var trace = DiskTrace()
-    /// Whether syncs are left out of the trace. A test sets this when it kills the process during a sync, so that the
-    /// interrupted sync does not count as completed.
+    /// Whether syncs are left out of the trace. `KillObserver` sets this when it kills the process during a sync, so
+    /// that the interrupted sync does not count as completed.
     var ignoresSyncs = false
     /// The name suffixes of memory-mapped files that the backend can recreate, so that their writes need not be traced.
     private let rebuildableSuffixes: [String]
@@ -19,7 +19,8 @@ final class DiskRecorder: TraceObserver {
     private var objectsByInode: [InodeID: DiskObjectID] = [:]
     /// The current entries of each directory, by name. Object 0 is the store's directory.
     private var directoryEntries: [DiskObjectID: [String: DiskObjectID]] = [0: [:]]
-    /// For each thread, the number of events when its current call started. A sync covers only those events.
+    /// For each thread, the number of events in the trace when its current call started. A sync covers only events that
+    /// were recorded before the sync started.
     private var eventCountAtCallStart: [pid_t: Int] = [:]
 
     init(directory: String, rebuildableSuffixes: [String]) throws {
