@@ -5,17 +5,17 @@ public import KVProtocols
 /// unknown outcome). docs/writing-a-backend.md has an example.
 ///
 /// **Bytes.** Keys have 1 to 483 bytes, and values 1 to 1,048,640. Keys are ordered as by `memcmp`, and a key sorts
-/// before any longer key that starts with it. All bytes are borrowed, in both directions: they are valid only during
-/// the call that receives them.
+/// before any longer key that starts with it. All bytes are borrowed, whether they are passed to the store or to a
+/// callback: they are valid only during the call that receives them.
 ///
 /// **Threads.** Calls block. One `write` runs at a time. `read` and `scan` run on any threads, also during a `write`,
 /// and must not wait for that write's sync. They see each key as it was before or after that write. Nothing runs during
 /// or after `close`.
 ///
-/// **Errors.** Any error can be thrown. If `write` throws, its outcome is treated as unknown, and the store is not used
-/// again until it is reopened. The exceptions are `StorageError.unavailable`, and a `StorageError` with the code
-/// `.full` or `.readOnly`, after which the write is retried. A failed `read` or `scan` fails only that call. Throw
-/// `.damaged` for corruption, and `.poisoned` if the store has become unusable.
+/// **Errors.** Any error can be thrown. If `write` throws `StorageError.unavailable`, or a `StorageError` with the code
+/// `.full` or `.readOnly`, the write is retried. After any other error, the write's outcome is treated as unknown, and
+/// the store is not used again until it is reopened. A failed `read` or `scan` fails only that call. Throw `.damaged`
+/// for corruption, and `.poisoned` if the store has become unusable.
 public protocol ByteStore: Sendable {
     typealias Bytes = UnsafeRawBufferPointer
 
@@ -28,9 +28,9 @@ public protocol ByteStore: Sendable {
 
     /// Opens the store, or creates it if the directory is empty.
     ///
-    /// The directory exists, and only this store uses it. It may be moved or deleted while the store is closed. The
-    /// caller syncs the existing files before this call, and the new directory entries after the call. A crash during
-    /// creation needs no handling, because the directory has a temporary name until creation has finished.
+    /// The directory exists, and only this store uses it. The directory may be moved or deleted while the store is
+    /// closed. The caller syncs the existing files before this call, and the new directory entries after the call. A
+    /// crash during creation needs no handling, because the directory has a temporary name until creation has finished.
     /// - Parameters:
     ///   - directory: an existing directory for the store's files.
     ///   - options: a valid value for every declared option, with the defaults filled in.
@@ -85,12 +85,12 @@ extension ByteStore {
     }
 }
 
-/// Opens stores of one `ByteStore` type. Used by the type's `factory`, and by its table of C functions if it is
+/// Opens stores of one `ByteStore` type. Used by the type's `factory`, and by the C interface of a type that is
 /// exported as a plugin.
 package struct ByteStoreDefinition: Sendable {
-    /// The capabilities of every `ByteStore`. They promise as little as possible, so that authors need not declare any
-    /// capabilities: `maximumValueLength` is about the 1 MiB that every backend must support, and with
-    /// `blockChecksums`, one corrupt record may make its neighbors unreadable. The node splits longer values.
+    /// The capabilities of every `ByteStore`. They promise as little as possible, so that backend authors need not
+    /// declare their own. `maximumValueLength` is about the 1 MiB that every backend must support; the node splits
+    /// longer values. `blockChecksums` allows one corrupt record to make its neighbors unreadable.
     package static var capabilities: BackendCapabilities {
         var capabilities = BackendCapabilities(
             atomicBatches: true, durable: true, orderedScan: true,

@@ -1,12 +1,12 @@
 import KVProtocols
 import Synchronization
 
-/// Implements `RawStore` on top of one `ByteStore`, by prefixing each key with the ID of its map. Also maintains the
-/// number of records.
+/// Implements `RawStore`, which is a set of key-value maps, on top of one `ByteStore`, by prefixing each key with the
+/// ID of its map. Also maintains the number of records.
 ///
 /// A stored key consists of a key space (1 for records, 2 for metadata), a big-endian u16 partition (65535 for the
-/// node's metadata) and the original key. The record count is stored under a key that is a single zero byte, as a
-/// little-endian u64 followed by its complement.
+/// node's metadata) and the original key. The record count is stored as a little-endian u64 followed by its bitwise
+/// complement. The count's key is a single zero byte.
 final class OrderedStore: RawStore {
     private static let countKey: [UInt8] = [0]
 

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Collects one page from the scan of a `RawStore`, and checks that the store follows its contract.
+/// Collects the results of a `RawStore` scan into one `ScanPage`, and checks that the store follows its contract.
 struct PageBuilder {
     /// A page ends after this many bytes of values, so that no call takes long.
     private static let maximumPageBytes = 16 << 20

@@ -7,7 +7,7 @@ package protocol RawStore: AnyObject, Sendable {
     typealias Bytes = UnsafeRawBufferPointer
 
     /// Calls `found` with the key's value, if the key exists.
-    /// - Parameter maximumBytes: how much of the value is needed; 0 for all of it.
+    /// - Parameter maximumBytes: how many leading bytes of the value are needed; 0 for all. The store may return more.
     func read(_ mapID: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError)
     /// Calls `visit` for each record in the range, in ascending key order.
     /// - Parameter visit: returns whether to continue.
@@ -43,12 +43,13 @@ package struct RawMapID: Hashable, Sendable {
     }
 }
 
-/// The records of a partition whose keys follow `after` and start with `prefix`. Either bound may be empty.
+/// The records of a partition whose keys sort after `after` and start with `prefix`. An empty `after` or `prefix`
+/// excludes no keys.
 package struct RawRange {
     package let partition: UInt32
     package let after: UnsafeRawBufferPointer
     package let prefix: UnsafeRawBufferPointer
-    /// How much of each value is needed; 0 for all of it.
+    /// How many leading bytes of each value are needed; 0 for all. The store may return more.
     package let maximumBytes: Int
 
     package init(partition: UInt32, after: UnsafeRawBufferPointer, prefix: UnsafeRawBufferPointer, maximumBytes: Int) {

@@ -85,7 +85,8 @@ package final class RecordAdapter: StorageBackend {
             guard Int(request.partition.rawValue) < partitionCount else { return }
             try (request.after?.bytes ?? []).withBorrowedBytes { after throws(StorageError) in
                 try request.prefix.withBorrowedBytes { prefix throws(StorageError) in
-                    // Truncating an overlong start key does not change the result, because no stored key is longer.
+                    // Truncating `after` to the maximum key length does not change the result, because no stored key
+                    // exceeds that length.
                     let range = RawRange(
                         partition: UInt32(request.partition.rawValue),
                         after: UnsafeRawBufferPointer(rebasing: after.prefix(Key.maximumLength)), prefix: prefix,
@@ -100,8 +101,8 @@ package final class RecordAdapter: StorageBackend {
 
     // MARK: Writing
 
-    /// Applies the batch, which is copied once. A failure poisons the backend, so that it rejects further calls, unless
-    /// the contract specifies that the store remains usable after that error.
+    /// Applies the batch, copying its keys and values once. A failure poisons the backend (makes it reject further
+    /// calls), unless the contract specifies that the store remains usable after that error.
     package func apply(_ batch: [StorageOperation]) throws(StorageError) {
         try StorageOperation.validate(
             batch, partitions: partitionCount, maximumValueLength: capabilities.maximumValueLength)

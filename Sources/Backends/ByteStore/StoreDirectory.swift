@@ -5,7 +5,7 @@ import Synchronization
 /// The subdirectory of a `ByteStore`. It is created and deleted under a temporary name, so that the store never opens a
 /// partly created or partly deleted directory.
 final class StoreDirectory: Sendable {
-    /// If measuring the directory's size was slow, the size is cached for the measurement's duration times this factor.
+    /// The result of a slow size measurement is cached for this many times as long as the measurement took.
     private static let cacheTimeFactor = 100
 
     private let parent: String
@@ -24,7 +24,8 @@ final class StoreDirectory: Sendable {
     private var path: String { "\(parent)/\(name)" }
     private var temporaryPath: String { "\(parent)/.backend-new" }
 
-    /// Opens the store, after creating it if necessary. All data that the store then returns is durable.
+    /// Opens the store, after creating it if necessary. Syncs the store's files first, so that all data read from the
+    /// opened store is durable.
     func open(_ open: (_ path: String) throws -> any ByteStore) throws(StorageError) -> any ByteStore {
         try removeTree(temporaryPath)
         if try !disk.entryNames(in: parent).contains(name) {
@@ -39,7 +40,8 @@ final class StoreDirectory: Sendable {
         let store: any ByteStore
         do { store = try open(path) } catch { throw wrapError("cannot open the store", error) }
         do throws(StorageError) {
-            // Syncs only directories, because opening and closing a file would now release the store's POSIX locks.
+            // Syncs only directories. The store is now open, and opening and closing one of its files here would
+            // release the store's POSIX locks on that file.
             try DirectoryTree(path).sync(includingFiles: false)
         } catch let syncError {
             do { try store.close() } catch { throw wrapError("cannot close the store", error) }
@@ -60,7 +62,7 @@ final class StoreDirectory: Sendable {
         if let cached = cachedSize.withLock({ $0 }), start < cached.until { return cached.bytes }
         let bytes = try DirectoryTree(path).allocatedBytes()
         let elapsed = ContinuousClock.now - start
-        // The cap keeps a delay on a busy machine from making the cached size very stale.
+        // On a busy machine, one measurement can be very slow. The cap keeps its result from becoming very stale.
         let cacheDuration = min(elapsed * Self.cacheTimeFactor, .seconds(60))
         if elapsed > .milliseconds(10) { cachedSize.withLock { $0 = (bytes, start + cacheDuration) } }
         return bytes

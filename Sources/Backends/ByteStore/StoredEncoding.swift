@@ -19,7 +19,8 @@ enum StoredEncoding {
         return header.verifiedRecord(of: key, value: UnsafeRawBufferPointer(rebasing: bytes[RecordHeader.length...]))
     }
 
-    /// Encodes metadata as a little-endian CRC-32C of the partition, the name and the value, followed by the value.
+    /// Encodes metadata as a checksum followed by the value. The checksum is a little-endian CRC-32C of the partition,
+    /// the name and the value.
     static func encodeMetadata(_ value: [UInt8], _ scope: MetadataScope, _ name: String) -> [UInt8] {
         withUnsafeBytes(of: checksum(scope, name, value).littleEndian) { Array($0) } + value
     }

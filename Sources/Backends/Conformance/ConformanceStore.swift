@@ -68,8 +68,8 @@ public final class ConformanceStore {
         try open()
     }
 
-    /// Runs a check of data that is stored next to corrupt bytes. A backend with block checksums may throw `.damaged`
-    /// instead of returning that data.
+    /// Runs a check of intact data that is stored next to corrupt bytes. Ignores a `.damaged` error if the backend has
+    /// block checksums, because the data may share a checksum with the corrupt bytes.
     func toleratingBlockCorruption(_ check: () throws -> Void) throws {
         do {
             try check()
@@ -98,7 +98,7 @@ public final class ConformanceStore {
         } catch let skip as ConformanceSkip {
             throw skip
         } catch let error as StorageError where error.code == .damaged {
-            // The error's own message is meant for operators, and would suggest a repair.
+            // Replace the error's message, which tells operators to repair the data from another replica.
             throw ConformanceFailure(mistake.explaining("the backend returned other bytes than were written"))
         } catch {
             throw ConformanceFailure(mistake.explaining("\(error)"))
@@ -136,7 +136,7 @@ public final class ConformanceStore {
                 "a page with limit \(request.limit) has \(page.entries.count) entries")
             entries += page.entries
             if page.isLast { return entries }
-            // A backend that restarts from the first key would cause an infinite loop.
+            // Without this check, a backend that starts every page at the first key would cause an infinite loop.
             if let after = request.after, let first = page.entries.first {
                 try expect(after < first.key, "a page after \(after) starts with \(first.key)")
             }
@@ -147,7 +147,8 @@ public final class ConformanceStore {
         }
     }
 
-    /// Returns all keys of a scan, reading page after page.
+    /// Returns all keys of a scan, reading page after page. `limit` is the maximum number of keys per page, not in
+    /// total. `values` is whether the scan also reads the values.
     public func keys(
         _ partition: PartitionID, after: Key? = nil, prefix: String = "", limit: Int = 1000, values: Bool = true
     ) throws -> [Key] {
@@ -196,7 +197,7 @@ public final class ConformanceStore {
 }
 
 extension Key {
-    /// The partition of this key in the suite's stores.
+    /// The partition that this key hashes to, given the number of partitions in the suite's stores.
     var partition: PartitionID { partition(of: ConformanceSuite.partitions) }
 }
 

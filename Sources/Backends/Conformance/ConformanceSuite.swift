@@ -5,8 +5,9 @@ public import KVProtocols
 ///     let suite = ConformanceSuite(MyBackend.factory)
 ///     for test in ConformanceSuite.cases { try suite.run(test) }
 ///
-/// Each case gets a separate directory and store, so cases may run in any order and concurrently. If the options refer
-/// to a store outside the directory, that store must be empty, and cases must run one at a time.
+/// Each case gets a separate directory and store, so cases may run in any order and concurrently. However, if the
+/// backend's options refer to an external store, such as a table on a database server, that store must be empty, and
+/// cases must run one at a time.
 public struct ConformanceSuite: Sendable {
     /// All cases. If several fail, fix them in this order.
     public static let cases: [ConformanceCase] =
@@ -30,8 +31,9 @@ public struct ConformanceSuite: Sendable {
     public let worker: ConformanceWorker?
     /// Whether to run the cases that take minutes, and to run other cases much more thoroughly.
     public let isLong: Bool
-    /// The name suffixes of memory-mapped files that the backend recreates if they are missing or contain garbage. A
-    /// power cut cannot be simulated if the backend writes any other file through a memory map.
+    /// The name suffixes of memory-mapped files that the backend recreates if they are missing or contain garbage.
+    /// Writes through a memory map cannot be traced, so the suite cannot simulate a power cut if the backend writes any
+    /// other file that way.
     public var rebuildableFiles = ["-shm", "lock.mdb", ".mdb-lock", ".new-lock"]
     /// Called periodically with the current step of a case.
     public var progress: @Sendable (String) -> Void = { _ in }
@@ -78,7 +80,7 @@ public struct ConformanceSuite: Sendable {
         return try run(test, &figures)
     }
 
-    /// Like `run(_:)`, and adds the work done to `figures`, even if the case fails.
+    /// Like `run(_:)`, and adds the case's statistics to `figures`, even if the case fails.
     public func run(
         _ test: ConformanceCase, _ figures: inout ConformanceFigures
     ) throws(ConformanceFailure) -> ConformanceOutcome {
@@ -103,8 +105,8 @@ public struct ConformanceSuite: Sendable {
         }
     }
 
-    /// Checks that the configured store is empty, so that the suite may use it, and returns where it keeps its data.
-    /// See `StoreLocation.detect`.
+    /// Checks that the configured store is empty, so that the suite may use it.
+    /// - Returns: where the store keeps its data, or `nil` if the backend itself fails. See `StoreLocation.detect`.
     @discardableResult
     package func requireEmptyStore() throws(ConformanceFailure) -> StoreLocation? {
         try StoreLocation.detect(factory, options: options, in: temporaryFolder)
@@ -197,7 +199,7 @@ public struct ConformanceFigures: Hashable, Sendable {
     public var faults = 0
     /// The number of operations that random scripts performed.
     public var operations = 0
-    /// The number of files that were corrupted and then read.
+    /// The number of times that a store's files were corrupted and then read.
     public var damages = 0
 
     public init() {}

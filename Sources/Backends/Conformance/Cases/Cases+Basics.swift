@@ -90,8 +90,9 @@ extension ConformanceSuite {
         return keys
     }
 
-    /// Writes the largest batch that a node sends. Outside the long suite, a backend without atomic batches gets a
-    /// small batch, because it has no reason to limit a batch's size and could take minutes.
+    /// Writes the largest batch that a node sends, which it does when the backend lags far behind the writes. Unless
+    /// `isLong` is set, a backend without atomic batches gets a small batch instead: such a backend has no reason to
+    /// limit a batch's size, and could take minutes to write the largest one.
     private static func checkLargestBatch(_ store: ConformanceStore) throws {
         let sizeFactor: Int =
             store.backend.capabilities.atomicBatches || store.suite.isLong ? BackendRequestLimits.urgentBatchFactor : 1

@@ -1,9 +1,9 @@
 import KVProtocols
 
 extension ConformanceSuite {
-    /// Cases that force compaction. Log-structured backends compact only above a size threshold, so a short test cannot
-    /// detect data that compaction loses. This case writes 64 MiB to the same few keys. A backend with a higher
-    /// threshold should also be tested with an option that lowers the threshold.
+    /// A case that forces compaction by writing 64 MiB to the same few keys. Log-structured backends compact only above
+    /// a size threshold, so a short test cannot detect data that compaction loses. A backend whose threshold is above
+    /// 64 MiB should also be tested with an option that lowers the threshold.
     static let churnCases: [ConformanceCase] = [
         ConformanceCase("records that are replaced again and again are all there after the engine has tidied up") {
             store in

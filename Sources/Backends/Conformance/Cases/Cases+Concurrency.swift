@@ -8,7 +8,8 @@ extension ConformanceSuite {
             let backend = store.backend
             let isDone = Atomic<Bool>(false)
             let lastAppliedRound = Atomic<UInt64>(1)
-            // Record n of a key has sequence n and a value derived from n, so a mix of two records fails its checksum.
+            // Round n writes records with sequence n and a value derived from n, so a mix of two rounds' records fails
+            // its checksum.
             @Sendable func batch(_ round: UInt64) -> [StorageOperation] {
                 keys.map { key in
                     let version = Version(ballot: Ballot(counter: 1, node: NodeID(1)), sequence: round)
@@ -64,7 +65,8 @@ extension ConformanceSuite {
         },
     ]
 
-    /// Checks that reads see the last applied round or a later round.
+    /// Checks that reads see the last applied round (batch) or a later round. Each record's sequence is the round that
+    /// wrote it.
     ///
     /// A read may see a batch whose `apply` is still running, and a later read may then miss that batch. For example,
     /// an LMDB reader that is preempted as it begins can see a commit before that commit is published, and then see the

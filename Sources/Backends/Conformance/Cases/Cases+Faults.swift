@@ -17,7 +17,8 @@ extension ConformanceSuite {
         },
     ]
 
-    /// A case that runs a workload in a worker process, and injects faults of this kind into its system calls.
+    /// A case that runs a workload in a worker process, and injects faults of the given kind into the worker's system
+    /// calls.
     private static func faultSweepCase(_ name: String, _ kind: FaultKind) -> ConformanceCase {
         ConformanceCase(name, needs: .worker) { store in try FaultSweep(store, kind).run() }
     }

@@ -18,8 +18,8 @@ extension ConformanceSuite {
             }
         },
         ConformanceCase("random calls get the answers that a reference in memory gives") { store in
-            // Each script opens a new store. If the backend keeps its data outside its directory, the new store may
-            // share its data with the case's store, so close the case's store first.
+            // Each script opens a new store. If the backend keeps its data outside its directory, that store may share
+            // its data with `store`, so close `store` first.
             try store.backend.close()
             let rounds = store.suite.isLong ? 200 : 6
             for round in 0..<UInt64(rounds) {

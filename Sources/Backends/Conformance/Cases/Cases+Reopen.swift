@@ -47,8 +47,8 @@ extension ConformanceSuite {
             try store.backend.destroy()
             try store.expect(FileTree.names(store.directory).contains(".kv-note"), "destroy removed a file of the node")
         },
-        // The backend registry's marker file, `.backend-type`, may remain, because it is written before the backend
-        // opens.
+        // `destroy` may leave the backend registry's marker file, `.backend-type`, because that file is written before
+        // the backend opens.
         ConformanceCase("destroy leaves nothing behind") { store in
             for number in 0..<50 { try store.put(Key("k/\(number)"), number % 2 == 0 ? nil : [1]) }
             try store.put(Key(String(repeating: "/", count: 480)), [1])
