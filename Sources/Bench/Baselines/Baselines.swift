@@ -8,7 +8,8 @@ import KVProtocols
 /// the library returns into a per-thread buffer. A *checked* baseline also does the work that `StorageBackend` requires
 /// of every read: it verifies the checksum and returns a newly allocated record.
 package enum Baselines {
-    /// Returns a backend's baselines: first the raw baseline, then the checked baseline. Empty if the backend has none.
+    /// Returns the baselines of a backend type, such as `lmdb`: first the raw baseline, then the checked baseline.
+    /// Empty if the backend has none.
     package static func of(backend type: String) -> [BenchContender] {
         switch type {
         case "file":

@@ -5,7 +5,8 @@ import KVProtocols
 import Synchronization
 
 /// The baseline for the file backend. It makes the minimal system calls for a durable store with one file per key, in
-/// the file backend's layout.
+/// the file backend's layout. It is the checked baseline if `verifiesReads` is set, and otherwise the raw baseline (see
+/// `Baselines`).
 final class RawFiles: BenchTarget {
     /// The minimum number of files for which one `syncfs` replaces an `fsync` of each file, as in the file backend.
     private static let syncfsThreshold = 32
@@ -42,7 +43,7 @@ final class RawFiles: BenchTarget {
     func apply(_ batch: [StorageOperation]) throws(StorageError) {
         let putCount = batch.count { if case .put = $0 { true } else { false } }
         let usesSyncfs = putCount >= RawFiles.syncfsThreshold
-        // These files stay open until they are synced individually. There are fewer than `syncfsThreshold`.
+        // Without `syncfs`, each file stays open until its own `fsync`. Fewer than `syncfsThreshold` are open.
         var files: [Int32] = []
         defer { for file in files { closeFile(file) } }
         var stagedCount = 0

@@ -4,8 +4,9 @@ import Glibc
 import KVBackendBench
 import KVProtocols
 
-/// The baseline for the LMDB backend, which calls LMDB directly. The memory map is large from the start, so that it
-/// never has to grow.
+/// The baseline for the LMDB backend. It calls LMDB directly, and is the checked baseline if `verifiesReads` is set,
+/// and otherwise the raw baseline (see `Baselines`). The memory map is large from the start, so that it never has to
+/// grow.
 ///
 /// `@unchecked Sendable`: the environment handle never changes, and any thread may use an LMDB environment.
 final class RawLMDB: BenchTarget, @unchecked Sendable {
@@ -83,7 +84,8 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
         }
     }
 
-    /// Runs `body` with the key in the backend's layout: the big-endian partition, then the key's bytes.
+    /// Runs `body` with the key in the backend's layout: the partition ID as two big-endian bytes, then the key's
+    /// bytes.
     @inline(__always)
     static func withKey<Result>(_ partition: PartitionID, _ key: Key, _ body: (inout MDB_val) -> Result) -> Result {
         withUnsafeTemporaryAllocation(byteCount: Key.maximumLength + 2, alignment: 8) { buffer in

@@ -4,7 +4,8 @@ import KVBackendBench
 import KVProtocols
 
 /// The baseline for the SQLite backend. It calls SQLite directly with prepared statements, and uses the backend's
-/// tables, settings and checkpoint interval.
+/// tables, settings and checkpoint interval. It is the checked baseline if `verifiesReads` is set, and otherwise the
+/// raw baseline (see `Baselines`).
 ///
 /// `@unchecked Sendable`: the write connection is used only by `apply` and `close`, which one thread calls at a time.
 final class RawSQLite: BenchTarget, @unchecked Sendable {

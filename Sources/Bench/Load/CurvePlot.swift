@@ -6,14 +6,14 @@ import KVMeasure
 struct CurvePlot {
     struct Curve {
         var name: String
-        /// Points in ascending order of x.
+        /// The (x, y) points, in ascending order of x.
         var points: [(Double, Double)]
     }
 
     let caption: String
     let horizontalLabel: String
     let curves: [Curve]
-    /// The labelled ticks on the horizontal axis. If `nil`, only the two ends are labelled.
+    /// The x value and the label of each tick on the horizontal axis. If `nil`, only the two ends are labelled.
     let horizontalTicks: [(Double, String)]?
     /// Whether the vertical axis is logarithmic.
     let isLogarithmic: Bool

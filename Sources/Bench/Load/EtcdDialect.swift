@@ -55,7 +55,7 @@ struct EtcdDialect: LoadDialect {
             let start = keys.key(recordNumber, droppingDigits: 2)
             body.writeBase64(start)
             body.writeStaticString(#"","range_end":""#)
-            // Only digits follow the prefix, so the range ends at ":", the byte after "9".
+            // Only digits follow `start` in a key, so the range ends at `start` plus ":", the byte after "9".
             body.writeBase64(start + [UInt8(ascii: ":")])
             body.writeStaticString(#"","limit":""#)
             body.writeString(String(1 + random.below(100)))

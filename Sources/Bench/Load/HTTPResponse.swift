@@ -9,7 +9,7 @@ struct HTTPResponse {
     private var body: ByteBuffer
 
     /// Consumes a response from the front of `buffer`.
-    /// - Parameter name: the lowercase name of a header field whose value to keep.
+    /// - Parameter name: the lowercase name of the header field whose value is stored in `headerValue`.
     /// - Returns: `nil` if the response is incomplete, in which case nothing is consumed.
     static func consume(from buffer: inout ByteBuffer, header name: String? = nil) throws(LoadProtocolError)
         -> HTTPResponse?

@@ -45,8 +45,8 @@ struct KVDialect: LoadDialect {
         }
     }
 
-    /// Appends the request for a transaction that applies the same operation to a key and to a second key in the same
-    /// slot.
+    /// Appends the request for a transaction that applies the same operation to `key` and to a second key in the same
+    /// slot. `operation` followed by `valueField` is the JSON text after each key, including the closing brace.
     private func writeTransaction(
         _ key: [UInt8], _ operation: StaticString, _ valueField: ArraySlice<UInt8>, into buffer: inout ByteBuffer
     ) {

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Yields unique record numbers in ascending order: every `step`th number, starting at `next`. If each server holds
-/// only some of the records, a cursor yields only the records of one server.
+/// Yields unique record numbers in ascending order: every `step`th number in `next..<end`. If each server holds only
+/// some of the records, each server has its own cursor, which skips the other servers' records.
 struct LoadCursor: Sendable {
     private(set) var next: Int
     let step: Int

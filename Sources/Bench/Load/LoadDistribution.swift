@@ -15,7 +15,8 @@ package enum LoadDistribution: String, CaseIterable, Sendable {
 
 /// Draws ranks from a zipfian distribution: rank k has a probability proportional to 1 / (k + 1)^0.99, as in YCSB.
 ///
-/// Source: Gray et al., "Quickly Generating Billion-Record Synthetic Databases", SIGMOD 1994.
+/// The algorithm and the names `theta` and `eta` are from Gray et al., "Quickly Generating Billion-Record Synthetic
+/// Databases", SIGMOD 1994.
 struct ZipfRanks: Sendable {
     private static let theta = 0.99
     private let count: Double
@@ -32,7 +33,7 @@ struct ZipfRanks: Sendable {
         eta = (1 - pow(2 / self.count, 1 - theta)) / (1 - (1 + pow(0.5, theta)) / totalWeight)
     }
 
-    /// - Parameter uniform: a uniform random number in `0..<1`.
+    /// Converts a uniform random number in `0..<1` to a rank. Rank 0 is the most likely.
     func rank(_ uniform: Double) -> Int {
         let scaled = uniform * totalWeight
         if scaled < 1 { return 0 }

@@ -66,7 +66,7 @@ package enum LoadTarget: String, CaseIterable, Sendable {
         case .kv: Set(LoadOperation.allCases)
         // etcd has no counters.
         case .etcd: Set(LoadOperation.allCases).subtracting([.count])
-        // Redis has no ordered keys, and a conditional write takes several commands there.
+        // Redis cannot scan keys in order, and needs several commands for a conditional write.
         case .redis: [.read, .update, .insert]
         }
     }

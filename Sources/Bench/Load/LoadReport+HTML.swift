@@ -37,8 +37,7 @@ extension LoadReport {
         let curves = LoadOperation.allCases.compactMap { operation -> CurvePlot.Curve? in
             let latency = result.tally.latency(operation)
             guard latency.count > 0 else { return nil }
-            // Omit a percentile if less than one operation would be slower than it, because such a percentile is
-            // meaningless.
+            // Omit a percentile that is too high for the number of operations: p99.9 needs at least 1,000.
             let points = fractions.enumerated().filter { 1 - $0.element >= 1 / Double(latency.count) }.compactMap {
                 index, fraction in
                 result.percentile(fraction, latency).map { (Double(index) / 10, max(Double($0) / 1e6, 0.001)) }

@@ -11,7 +11,7 @@ package struct LoadReport {
     private var plan: LoadPlan { result.plan }
     private var tally: LoadTally { result.tally }
 
-    /// Names and values that describe the measurement.
+    /// The label and the text of each line that describes the measurement.
     var facts: [(String, String)] {
         let mix = LoadOperation.allCases.compactMap { operation in
             plan.mix.percentages[operation].map { "\($0)% \(operation.rawValue)" }
@@ -129,8 +129,8 @@ package struct LoadReport {
         var generatorMicroseconds: Double
         /// Whether the load generator was a release build.
         var optimized = Build.isOptimized
-        /// The number of operations that got a response. The percentiles cover these and the operations that were never
-        /// sent.
+        /// The number of operations that completed without failure. Unlike `done`, it includes responses after the
+        /// measurement ended. The percentiles cover these operations and those that were never sent.
         var count: UInt64
         /// The latency percentiles; `null` where a percentile falls among operations that were never sent.
         var latencyNs: [String: UInt64?]

@@ -8,7 +8,7 @@ package enum LoadRun {
     package struct Progress: Sendable {
         package var stage: String
         package var done: Int
-        /// The total number of operations; 0 if the stage has a fixed duration.
+        /// The total number of operations in the phase; 0 if the phase has a fixed duration.
         package var total: Int
     }
 

@@ -12,7 +12,7 @@ import Synchronization
 /// `@unchecked Sendable`: the worker is passed to the event loop once, after which only the event loop accesses it, and
 /// `finishedCount` is atomic.
 final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
-    /// The number of completed operations, for progress reports.
+    /// The number of operations that have ended in any phase, including failed ones. Used for progress reports.
     let finishedCount = Atomic<Int>(0)
     let loop: any EventLoop
     var serverCount: Int { plan.endpoints.count }
@@ -36,8 +36,8 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     /// The number of the phase's scheduled operations that have been sent, in an open loop.
     private var sentScheduledCount = 0
     private var sendTimer: Scheduled<Void>?
-    /// The position in the loading phase, which writes the initial records, for each server. There is a single cursor
-    /// if every server serves every record.
+    /// One cursor per server, which yields the initial records that the loading phase has yet to write. There is a
+    /// single cursor if every server serves every record.
     private var loadingCursors: [LoadCursor] = []
     /// The cursors that yield the numbers of new records for insert operations, arranged like the loading cursors.
     private var insertCursors: [LoadCursor]
@@ -47,8 +47,10 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     /// - Parameters:
     ///   - index: this worker's index among the `plan.threadCount` workers.
     ///   - serverRecords: the records of each server.
+    ///   - ranks: a zipfian generator for the plan's records; `nil` if the distribution needs none.
     ///   - stopFlag: a flag that the workers share. A worker sets it if loading fails, and stops loading once it is
     ///     set.
+    ///   - makeDialect: returns the dialect for the server with the given index in `plan.endpoints`.
     init(
         _ plan: LoadPlan, index: Int, loop: any EventLoop, serverRecords: [LoadServerRecords], ranks: ZipfRanks?,
         stopFlag: LoadStopFlag = LoadStopFlag(), makeDialect: @escaping @Sendable (Int) -> Dialect
@@ -76,7 +78,8 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
 
     // MARK: - Connections
 
-    /// Opens the connections with these global indexes, which are assigned to the servers round-robin.
+    /// Opens one connection per index. The indexes number the connections of all workers together, and assign them to
+    /// the servers round-robin.
     func connect(_ connectionIndexes: [Int]) -> EventLoopFuture<Void> {
         EventLoopFuture.andAllSucceed(connectionIndexes.map { open(server: $0 % plan.endpoints.count) }, on: loop)
     }
@@ -178,8 +181,9 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     /// Records a failure that belongs to no operation.
     func recordFailure(_ name: String) { tally.recordFailure(name) }
 
-    /// Sends the next operation on a free connection, if it is time to send one. Also called for a connection that can
-    /// no longer be used: its operation may have been the last one in flight, and then the phase must finish.
+    /// Sends the next operation on a free connection, if it is time to send one, or finishes the phase if it is over.
+    /// Also called for a connection that can no longer be used, because the phase may have been waiting only for that
+    /// connection's operation.
     private func sendNextOperation(_ connection: LoadConnection<Dialect>) {
         guard let phase else { return }
         let now = BenchClock.now()
