@@ -12,7 +12,7 @@ extension ProblemDocument {
         guard title != nil || detail != nil else { return nil }
     }
 
-    /// `title: detail (outcome)`
+    /// The problem as one line of text, in the form `title: detail (outcome)`.
     package var summary: String {
         var text = [title, detail].compactMap { $0 }.joined(separator: ": ")
         switch outcome {

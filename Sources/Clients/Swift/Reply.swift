@@ -14,9 +14,8 @@ struct Reply {
     let address: ServerAddress
     let isWrite: Bool
 
-    /// Checks the response's status and media type.
-    /// - Throws: `StoreError` of the kind `notThisStore` for any other response, or for a response that was altered in
-    ///   transit.
+    /// Checks that the response has the given status and, unless `type` is `nil`, that media type.
+    /// - Throws: `StoreError` of the kind `notThisStore` if it does not, or if the response was altered in transit.
     func expect(_ status: Int, type: String? = nil) throws(StoreError) {
         // A body without a length ends when the connection closes, so it may be truncated.
         let isComplete =
@@ -58,7 +57,8 @@ struct Reply {
         return time
     }
 
-    /// The result of `read` for a successful response, or `nil` if the key has no value.
+    /// Returns the result of `read` for a successful response, or `nil` for a `not_found` error. Throws any other error
+    /// that the response reports.
     func nilIfNotFound<Result>(_ read: () throws(StoreError) -> Result) throws(StoreError) -> Result? {
         guard response.status >= 400 else { return try read() }
         let error = failure()

@@ -1,7 +1,7 @@
 internal import FoundationEssentials
 internal import KVProtocols
 
-/// A call's request to the store, independent of the server that receives it.
+/// The HTTP request for one client call. It has no server address, so each attempt can go to a different server.
 struct Request: Sendable {
     var method: Transport.Method
     var path: String
@@ -11,7 +11,7 @@ struct Request: Sendable {
     var headers: [(String, String)]
     var body: [UInt8]?
     var isWrite: Bool
-    /// Whether the request sends its timeout to the server.
+    /// Whether `pathAndQuery` adds the `timeout` query parameter.
     var sendsTimeout: Bool
     /// The same call as an operation of a batch, if it can share a request with other calls.
     var batchOperation: BatchOperation?

@@ -23,7 +23,7 @@ package struct RetryBudget: Sendable {
     var preferredServerHeadStart: Duration { min(.milliseconds(100), timeout / 8) }
 
     /// The timeout of one attempt on one server. It can be shorter than the remaining time, because a node without a
-    /// quorum holds a request until the request's timeout.
+    /// quorum responds only when the attempt times out, which would leave no time for a retry.
     /// - Parameter reservesFailoverTime: whether the attempt must leave time for trying another server.
     package func attemptTimeout(isWrite: Bool, reservesFailoverTime: Bool) -> Duration {
         if reservesFailoverTime { return min(remaining, timeout / (isWrite ? 2 : 3)) }

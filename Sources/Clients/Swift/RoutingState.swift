@@ -1,7 +1,7 @@
 internal import KVSystem
 internal import Synchronization
 
-/// The routing state that all tasks of a client share.
+/// Holds the `ServerSelector` that all tasks of a client share, under a lock.
 final class RoutingState: Sendable {
     let probeWaiters = ProbeWaiters()
     private let state: Mutex<ServerSelector>

@@ -14,9 +14,9 @@ package struct ServerHealth: Decodable, Sendable {
     private var cluster: String
     private var peers: Peers?
     package var clusterID: String?
-    /// The node's name. A controller's response has neither this field nor the `controller` field.
+    /// The node's name. `nil` if the response is from a controller.
     package var node: String?
-    /// The URL of the node's controller.
+    /// The URL of the node's controller. `nil` if the response is from a controller.
     package var controller: String?
 
     private enum CodingKeys: String, CodingKey {
@@ -29,6 +29,7 @@ package struct ServerHealth: Decodable, Sendable {
         do { self = try JSONDecoder().decode(Self.self, from: Data(body)) } catch { return nil }
     }
 
-    /// Whether the node can reach at most half of all nodes. A node reports this well before it stops being ready.
+    /// Whether the node can reach at most half of all nodes, counting itself. A node reports its lost peers well before
+    /// it stops being ready.
     package var isInMinority: Bool { peers.map { 2 * Int($0.connected) < Int($0.total) } ?? false }
 }

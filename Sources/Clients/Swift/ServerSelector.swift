@@ -3,7 +3,7 @@ internal import KVProtocols
 /// Decides which server gets a request and which addresses are probed. The Python client has the same rules.
 ///
 /// A write to a hung server has an unknown outcome and cannot be retried. Requests therefore go only to addresses that
-/// have responded, and the remaining addresses are probed.
+/// have responded. Any other address first gets a *probe*: a request without side effects, for `/map` or `/health`.
 struct ServerSelector: Sendable {
     typealias Instant = ContinuousClock.Instant
 
@@ -15,8 +15,8 @@ struct ServerSelector: Sendable {
         var startedAt: Instant
         /// How long to wait for a probe of the preferred server before using a less suitable server.
         var probeWaitTimeout: Duration
-        /// Whether the attempt is a retry. The server must then have responded since `startedAt`, because one fault
-        /// often affects several addresses.
+        /// Whether the attempt is a retry. A retry accepts only a response since `startedAt` as recent, because one
+        /// fault often affects several addresses.
         var isRetry = false
         /// A random number that selects the node if no leader is known.
         var randomIndex = Int.random(in: 0..<Int.max)
@@ -175,6 +175,7 @@ struct ServerSelector: Sendable {
 }
 
 extension StoreError {
-    /// Whether the error is a temporary problem that a server of the expected cluster reported.
+    /// Whether the error is temporary and came from a server of the expected cluster. Errors without a code, such as
+    /// connection failures, did not come from a server.
     fileprivate var isTemporaryServerError: Bool { isRetryable && !code.isEmpty && code != Reply.wrongClusterCode }
 }

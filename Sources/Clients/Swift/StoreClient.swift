@@ -128,7 +128,8 @@ public struct StoreClient: Sendable {
         _ = try await connection.put(key.description, value, expiresAt == 0 ? .unlimited : .until(expiresAt), condition)
     }
 
-    /// Deletes a key, which need not exist. Cost and errors are those of `put`.
+    /// Deletes a key, which need not exist. If `version` is set, it must be the key's current version. Cost and errors
+    /// are those of `put`.
     public func delete(_ key: String, ifVersion version: Version? = nil) async throws(StoreError) {
         try await connection.delete(key, version.map { .ifVersion($0) } ?? .always)
     }
@@ -142,13 +143,14 @@ public struct StoreClient: Sendable {
         try await increment(key, by: amount, ttl: nil)
     }
 
-    /// Like `increment(_:by:)`, and sets the expiry if the key is absent or has expired. An existing value keeps its
+    /// Like `increment(_:by:)`, but applies `ttl` if the key is absent or has expired. An existing value keeps its
     /// expiry, or stays without one.
     /// - Parameters:
     ///   - key: the counter's key.
     ///   - amount: the number to add, which may be negative.
     ///   - ttl: the time to live, greater than 0 and at most 100 years. With `nil`, a new value does not expire.
-    /// - Throws: also `notApplied` with the code `upgrade_unfinished` while the cluster does not support `ttl` yet.
+    /// - Throws: the errors of `increment(_:by:)`, and `notApplied` with the code `upgrade_unfinished` while the
+    ///   cluster does not support `ttl` yet.
     @discardableResult public func increment(
         _ key: String, by amount: Int64 = 1, ttl: Duration?
     ) async throws(StoreError) -> Int64 {

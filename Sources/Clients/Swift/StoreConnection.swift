@@ -6,8 +6,8 @@ package import KVProtocols
 /// had an effect.
 package protocol StoreConnection: Sendable {
     var timeout: Duration { get }
-    /// The counter of the locks and sessions in use. `nil` unless the connection's lifetime is tied to a node in this
-    /// process.
+    /// Counts the running calls of `withLock` and `withSession`, which an embedded node waits for before it stops.
+    /// `nil` unless the connection goes through a node in this process.
     var holderCounter: LockAndSessionCounter? { get }
 
     /// The same connection with another timeout.

@@ -19,10 +19,10 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
         /// The cluster does not allow the request: the token is missing, unknown or not valid for these keys, the
         /// address should be `https://`, or the cluster does not accept its host name. The request had no effect.
         public static let refused = Kind(description: "refused")
-        /// The response is not from this store. It may be from a proxy, a login page or another service. See
-        /// `mayHaveHappened`.
+        /// The response did not come from a server of the store. It may be from a proxy, a login page or another
+        /// service. `mayHaveHappened` shows whether a write may still have taken effect.
         public static let notThisStore = Kind(description: "not this store")
-        /// The request is invalid for any store: a key, a value or a parameter is malformed. It had no effect.
+        /// The request itself is invalid: a key, a value or a parameter is malformed. It had no effect.
         public static let invalid = Kind(description: "invalid")
     }
 

@@ -92,7 +92,9 @@ final class StreamedBatch: Sendable {
         response.body.removeFirst(start)
     }
 
-    /// Delivers a result to its call. Returns `false` if the result does not belong to any of the calls.
+    /// Delivers a result to its call. Returns `false` if the result is malformed or does not belong to any of the
+    /// calls.
+    /// - Parameter server: the name of the node that sent the response.
     private func deliver(_ streamed: StreamedResult, from server: String) -> Bool {
         guard calls.indices.contains(streamed.index), let result = streamed.result(of: calls[streamed.index].operation)
         else { return false }

@@ -2,8 +2,8 @@ internal import KVDocuments
 internal import KVJSON
 internal import KVProtocols
 
-/// One result in the response to a streamed batch. The client combines calls into such batches to save CPU time.
-/// `JSONDecoder` would cost more than that saves, so the result is parsed with `JSONScanner`.
+/// One result in the response to a streamed batch. It is parsed with `JSONScanner`, because `JSONDecoder` would cost
+/// more CPU time than the client saves by combining calls into batches.
 struct StreamedResult {
     /// The position of the operation in the batch.
     private(set) var index: Int = -1

@@ -11,7 +11,7 @@ struct Topology: Sendable {
     private(set) var allAddresses: [ServerAddress]
     /// Each node's addresses in order of preference.
     private(set) var addressesByNode: [String: [ServerAddress]] = [:]
-    /// The addresses in `seeds` that have responded as a server of the store.
+    /// The addresses in `seeds` whose response has identified them as a node or a controller.
     private(set) var identifiedSeeds: Set<ServerAddress> = []
     private var seedNodeNames: [ServerAddress: String] = [:]
     private var discoveredAddressesByNode: [String: [ServerAddress]] = [:]
@@ -54,7 +54,8 @@ struct Topology: Sendable {
         slotsPerPartition = Slot.count / count
         for (index, partition) in map.partitions.enumerated() { leaders[index] = partition.leader }
         discoveredAddressesByNode = [:]
-        // Without a cluster ID, as in older releases, a discovered node could belong to another cluster.
+        // Older releases send no cluster ID. Their node addresses are ignored, because without the ID the client cannot
+        // check that the server at such an address belongs to this cluster.
         if discoversNodes, let id = map.clusterID.flatMap({ UInt64($0) }) {
             clusterID = String(id)
             for node in map.nodes {

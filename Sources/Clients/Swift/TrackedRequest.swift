@@ -7,13 +7,14 @@ internal import Synchronization
 extension HTTPClient {
     /// Sends a request once and collects the response, up to `Transport.maximumResponseLength`.
     ///
-    /// An error does not show whether the request was sent: a reset or an unreachable host can occur before or after
-    /// sending. This method therefore uses the HTTP client's delegate API, which is the only API that reports it.
+    /// The HTTP client's errors do not show whether the request was sent: a connection reset or an unreachable host can
+    /// occur before or after sending. This method therefore uses the delegate API, the only API that reports when a
+    /// request is sent.
     ///
     /// The client must run on a single event loop. If a request and its connection are on different loops, the response
     /// can arrive before the request body is complete, and AsyncHTTPClient 1.37 traps if the connection then closes.
-    /// - Parameter connectDeadline: the time at which the request is withdrawn if it has no connection yet. The
-    ///   connection attempt continues.
+    /// - Parameter connectDeadline: the time at which the request fails with `connectTimeout` if it has no connection
+    ///   yet. The connection attempt continues.
     package func sendOnce(
         _ request: HTTPClient.Request, startingBy connectDeadline: NIODeadline? = nil, until deadline: NIODeadline,
         onLines: (@Sendable (inout ServerResponse) -> Void)? = nil
@@ -21,7 +22,7 @@ extension HTTPClient {
         assert(Array(eventLoopGroup.makeIterator()).count == 1, "sendOnce needs a client with one event loop")
         let tracker = TrackedRequest(onLines: onLines)
         let task = execute(request: request, delegate: tracker, deadline: deadline)
-        // The request's head is written on the same loop, so it cannot be sent between the check and the withdrawal.
+        // The request's head is written on the same loop, so it cannot be sent between the `isSent` check and `fail`.
         let withdrawal: Scheduled<Void>? = connectDeadline.map { time in
             task.eventLoop.scheduleTask(deadline: time) {
                 if !tracker.isSent.load(ordering: .acquiring) { task.fail(reason: HTTPClientError.connectTimeout) }

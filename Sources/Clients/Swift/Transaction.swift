@@ -31,7 +31,8 @@ public struct Comparison: Hashable, Sendable {
 
 /// The outcome of a transaction.
 public struct TransactionResult: Hashable, Sendable {
-    /// Whether every comparison held, so that the operations of `then` ran.
+    /// Whether every comparison held, so that the operations of `then` ran. If `false`, the operations of `else` ran
+    /// instead, including their writes.
     public var isCommitted: Bool
     /// The results of the operations that ran, in the same order. None has an `error`.
     public var results: [BatchResult]
@@ -44,11 +45,11 @@ public struct TransactionResult: Hashable, Sendable {
 
 extension StoreClient {
     /// Runs the operations of `then` if every comparison holds, and those of `otherwise` if not. They take effect
-    /// atomically: no reader sees only some of them. Reads return the values from before the transaction.
+    /// atomically: no reader sees only some of them. Reads within the transaction return the values from before it.
     ///
-    /// Unless the cluster has one partition, all keys must hash to the same slot, which the text in the first pair of
-    /// braces determines: `{cart8}state` and `{cart8}items` can be used together. Each list may have up to 128 items
-    /// and name each key once. The values may total up to 1 MiB.
+    /// Unless the cluster has one partition, all keys must hash to the same slot. If a key contains braces, only the
+    /// text in the first pair is hashed, so `{cart8}state` and `{cart8}items` can be used together. Each of the three
+    /// lists may have up to 128 items, and may name a key at most once. The values may total up to 1 MiB.
     ///
     /// Cost: that of a `put`, with about twice as much work for the nodes. Without writes, that of a `get`.
     /// - Throws: `StoreError` of the kinds that `put` throws. A comparison that does not hold is not an error.

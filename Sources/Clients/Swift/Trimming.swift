@@ -1,6 +1,6 @@
 extension Substring {
-    /// Removes whitespace and `others` from both ends. Foundation's equivalent initializes `NSString`, which slows the
-    /// start of every command.
+    /// Removes whitespace and `others` from both ends. Foundation's equivalent initializes `NSString`, which would slow
+    /// the start of every `kv` command.
     package func trimmingWhitespace(and others: [Character] = []) -> String {
         func isPadding(_ character: Character) -> Bool {
             // Text that is copied from a web page can contain zero-width spaces.

@@ -39,7 +39,8 @@ extension HTTPConnection {
         guard results.count == operations.count, documents.count == operations.count else {
             throw reply.notFromKVServerError()
         }
-        // Count a failed step as a failure of the node, which may be cut off from a leader that other nodes can reach.
+        // Count a failed step as a failure of the node, because the node may be cut off from the key's leader while
+        // other nodes can still reach that leader.
         for case .failed(let error) in results { recordServerFailure(error, at: reply.address) }
         return results
     }

@@ -5,7 +5,8 @@ public struct LostKey: Hashable, Sendable, CustomStringConvertible {
         case gone
         /// Another writer replaced the key.
         case replaced
-        /// No write was confirmed for a whole TTL, or a put had an unknown outcome. The key may exist until it expires.
+        /// The server confirmed no put or renewal for a whole TTL, or a put had an unknown outcome. The key may exist
+        /// until it expires.
         case unconfirmed
     }
 

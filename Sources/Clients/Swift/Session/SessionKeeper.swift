@@ -14,8 +14,8 @@ struct SessionKeeper: Sendable {
         ledger = Monitor(SessionLedger(ttl: ttl))
     }
 
-    /// The timeout of a renewal or delete. It is short enough that, if a node hangs, there is time for a full request
-    /// to another node.
+    /// The timeout of a renewal or delete. It is short enough that, if a node hangs, there is time to repeat the
+    /// request on another node.
     private var requestTimeout: Duration { min(ttl / 4, connection.timeout / 2) }
 
     /// Marks overdue keys as lost and then reads the ledger, so that detecting a loss never depends on a timer or a
@@ -46,8 +46,8 @@ struct SessionKeeper: Sendable {
             await waitForAnyIdleKey(Set(remaining.keys), until: attempts.deadline)
             if Task.isCancelled { throw .cancellation(isWrite: true, isSent: false) }
             let steps = try ledger.update { $0.beginPuts(remaining, .now) }.get()
-            // The timeout is at most half the TTL, because one slow partition delays the receipts of all keys, and they
-            // must arrive in time for a renewal.
+            // The timeout is at most half the TTL. One slow partition delays the whole response, and the receipts in it
+            // must arrive in time to renew the keys.
             let timeout = min(ttl / 2, attempts.attemptTimeout(isWrite: true, reservesFailoverTime: true))
             // A separate task shields the request from cancellation, which would lose the receipts that are needed to
             // delete the keys.

@@ -2,8 +2,9 @@ internal import KVProtocols
 
 /// A session's state machine, without I/O or a clock. It decides which requests to send, and which keys are lost.
 ///
-/// Every step that `beginPuts`, `beginRenewals` or `beginDeletes` returns must be passed to `finish`. Until then, no
-/// other step begins for that key. An *idle* key has no step in flight.
+/// A *step* is a put, renewal or delete of one key. Every step that `beginPuts`, `beginRenewals` or `beginDeletes`
+/// returns is in flight until the caller passes it to `finish`, which the caller must do. An *idle* key has no step in
+/// flight, and only an idle key can begin another step.
 struct SessionLedger: Sendable {
     typealias Instant = ContinuousClock.Instant
 
@@ -69,8 +70,9 @@ struct SessionLedger: Sendable {
         return .success(markInFlight(steps))
     }
 
-    /// Returns the renewals to send now. Unless only retries are due, all idle keys are renewed together, so that they
-    /// share one request from then on.
+    /// Returns the renewals to send now. If only retries of earlier renewals are due, it returns all idle keys'
+    /// retries. If a regular renewal is due, it renews all idle keys, even those that are not due, so that they share
+    /// one request from then on.
     mutating func beginRenewals(_ now: Instant) -> [SessionStep] {
         expireOverdueKeys(now)
         let idle = renewableKeys

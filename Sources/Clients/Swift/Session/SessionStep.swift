@@ -17,8 +17,9 @@ package struct SessionStep: Hashable, Sendable {
         case gone
         /// Another writer replaced the key.
         case replaced
-        /// Nothing was written, because the request's receipt is outdated: the key looks as if an earlier renewal with
-        /// that receipt was applied. The associated `receipt` is the new one, which identifies that renewal's write.
+        /// Nothing was written, because the request's receipt is outdated. The key appears to have been renewed with
+        /// that receipt already, as after a renewal whose response was lost. The associated `receipt` identifies that
+        /// renewal's write.
         case outdated(receipt: String)
         case failed(StoreError)
     }

@@ -98,7 +98,7 @@ public final class StoreSession: Sendable {
         return nil
     }
 
-    /// The time until which all keys are confirmed to exist. It is the current time if a key is lost, or if there are
+    /// The time until which no key of the session can expire. It is the current time if a key is lost, or if there are
     /// no keys.
     package var deadline: ContinuousClock.Instant {
         keeper.readAfterExpiring { $0.lostKeys.isEmpty ? $0.deadline : nil } ?? .now

@@ -1,14 +1,16 @@
 extension StoreClient {
     /// Loads the keys that begin with `prefix` into memory, and keeps them up to date while `body` runs.
     ///
-    /// Cost: a watch, and a listing at the start and after each reset. During a listing, the view keeps two copies.
+    /// Cost: a watch, and a listing at the start and whenever the watch resets because it may have missed changes.
+    /// During a listing, the view keeps both the old and the new entries in memory.
     /// - Parameters:
     ///   - prefix: empty for all keys.
-    ///   - maximumBytes: the limit for all keys and values, plus 128 bytes for each key. The default is 64 MiB.
+    ///   - maximumBytes: the limit for the total size of the keys and values. Each key counts an extra 128 bytes. The
+    ///     default is 64 MiB.
     ///   - body: runs once the keys are loaded.
-    /// - Throws: `StoreError` of the kind `unavailable` if loading takes longer than the client's timeout, the error of
-    ///   `body`, or else an error that ended the view: `refused`, `notThisStore`, or `invalid`, which has the code
-    ///   `view_too_large` if the limit was exceeded. Outages do not end a view.
+    /// - Throws: `StoreError` of the kind `unavailable` if loading takes longer than the client's timeout. Otherwise
+    ///   the error of `body`, or else the error that ended the view: `refused`, `notThisStore` or `invalid`. Exceeding
+    ///   `maximumBytes` gives `invalid` with the code `view_too_large`. Outages do not end a view.
     public nonisolated(nonsending) func withView<Value>(
         _ prefix: String, maximumBytes: Int = 64 << 20, _ body: nonisolated(nonsending) (LiveView) async throws -> Value
     ) async throws -> Value {
@@ -33,8 +35,8 @@ extension StoreClient {
 
 /// An in-memory copy of the keys under a prefix, from `StoreClient.withView`. Any task may read it, without a request.
 ///
-/// The view lags behind the cluster, so reads are not linearizable. Between resets of its watch, no key reverts to an
-/// older version. During an outage, the view keeps its last state.
+/// The view lags behind the cluster, so reads are not linearizable. A key never reverts to an older version, except
+/// when the view's watch resets and the keys are reloaded. During an outage, the view keeps its last state.
 ///
 /// Iterating yields the current snapshot, and a new snapshot whenever the keys or `isCurrent` have changed. A slow
 /// reader skips to the latest snapshot. The iteration ends when the view ends or the task is cancelled, and throws if
@@ -51,7 +53,8 @@ public struct LiveView: AsyncSequence, Sendable {
     /// A snapshot of all entries. Cost: O(1), but the next change copies all entries if the snapshot is still in use.
     public var snapshot: ViewSnapshot { state.read(\.snapshot) }
 
-    /// Whether the view is connected, and following all partitions. An unresponsive server is detected after 10 s.
+    /// Whether the view is connected, and up to date with the changes of all partitions. An unresponsive server is
+    /// detected after 10 s.
     public var isCurrent: Bool { state.read(\.isCurrent) }
 
     /// The error that ended the view, or else the latest error since the view was last current.

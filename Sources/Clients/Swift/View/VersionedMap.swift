@@ -8,8 +8,8 @@ struct VersionedMap: Sendable {
 
     private(set) var entries: [[UInt8]: Entry] = [:]
     private(set) var totalBytes = 0
-    /// The deletions after which an older put may still arrive. Each has the number of the watch stream that last
-    /// delivered it.
+    /// The deleted keys for which an older put may still arrive, with the versions of their deletions. The watch's
+    /// streams are numbered, one for each connection, and `stream` is the one that last delivered the deletion.
     private var tombstones: [[UInt8]: (version: Version, stream: Int)] = [:]
 
     var tombstoneCount: Int { tombstones.count }

@@ -1,5 +1,6 @@
-/// Keeps a live view up to date by running its watch, and a listing after each reset. The two run concurrently, so that
-/// a long listing does not make the watch fall behind and reset again.
+/// Keeps a live view up to date. It runs the view's watch, and lists the keys after each *reset*, the event with which
+/// the watch reports that changes may have been missed. The watch continues during a listing, so that a long listing
+/// does not make it fall behind and reset again.
 struct ViewFeeder: Sendable {
     let connection: any StoreConnection
     let prefix: String
