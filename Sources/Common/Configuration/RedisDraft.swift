@@ -7,8 +7,8 @@ struct RedisDraft {
 
     static let keys = ["listen", "advertise", "database", "timeout_ms"]
     static let maximumListeners = 16
-    /// The lowest value size limit that a Redis listener supports. Redis collections are stored in pages, each of which
-    /// is one value and must fit `max_value_bytes`.
+    /// The lowest `max_value_bytes` with which a node can have a Redis listener. Redis collections are stored in pages.
+    /// Each page is one value, and must fit within that limit.
     static let minimumValueBytes = 65_536
     static let defaultScriptTimeoutMilliseconds: Int = 5_000
 

@@ -52,7 +52,8 @@ struct ServerDraft {
         return readAddress(name, fields, &problems)
     }
 
-    /// Reads a `host:port` to which other processes can connect. Defaults to `listen`.
+    /// Reads the setting `name`: a `host:port` to which other processes can connect. Defaults to `listen`.
+    /// - Parameter listenName: the name of the setting that `listen` was read from, for error messages.
     static func readAdvertisedAddress(
         _ name: String, for listen: Located<NetworkAddress>?, _ listenName: String, _ fields: Fields,
         _ problems: inout ProblemLog

@@ -1,6 +1,7 @@
 /// One action that an operator can take, in `GET /health` and `/recover`. The entries are in order of preference.
 package struct AdviceDocument: Codable, Hashable, Sendable {
-    /// A precondition that the operator must verify, because the cluster cannot. `text` also states the precondition.
+    /// A precondition that the operator must verify, because the cluster cannot. The advice's `text` states it in
+    /// words.
     package struct Condition: OpenEnum {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }
@@ -31,7 +32,8 @@ package struct AdviceDocument: Codable, Hashable, Sendable {
     }
 
     package struct Command: Codable, Hashable, Sendable {
-        /// A command line for a POSIX shell. Uppercase words are placeholders for paths that the cluster does not know.
+        /// A command line for a POSIX shell. Uppercase words in it are placeholders for paths that the cluster does not
+        /// know.
         package let run: String
         /// The node on whose machine to run the command. Absent if it can run wherever `kv status` works.
         package let machine: String?

@@ -1,4 +1,4 @@
-/// A node's latest backend change or compaction since its process started.
+/// A node's latest conversion to another backend, or its latest compaction, since the node's process started.
 package struct BackendChangeDocument: Codable, Hashable, Sendable {
     package struct State: OpenEnum {
         package let rawValue: String

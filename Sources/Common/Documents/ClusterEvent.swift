@@ -24,7 +24,8 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
         package static let nodeUndrained: Kind = "node_undrained"
         package static let nodeDrained: Kind = "node_drained"
         package static let nodeRemoved: Kind = "node_removed"
-        // The following kinds require cluster level 6. Level 5 binaries cannot read them, and never receive them.
+        // The following kinds require cluster level 6. Binaries that support only level 5 cannot read them, and never
+        // receive them.
         package static let policyChanged: Kind = "policy_changed"
         /// The cluster level was raised, so binaries of the previous release are now rejected.
         package static let upgraded: Kind = "upgraded"
@@ -65,8 +66,8 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
     package var partitions: Int?
     /// The duration of the finished activity in milliseconds, or the elapsed time in a progress event.
     package var durationMs: Int?
-    /// The number of keys compared and copied, as reported by the leaders. The number is estimated for moves that
-    /// started and finished between two heartbeats.
+    /// The number of keys that the leaders compared and copied to move replicas, as the leaders reported it. The number
+    /// is estimated for moves that started and finished between two heartbeats.
     package var keys: UInt64?
     /// The estimated size of the compared and copied keys on the leaders' disks.
     package var bytes: UInt64?

@@ -4,11 +4,11 @@ package struct JoinDocument: Codable, Hashable, Sendable {
     /// The cluster ID, in decimal.
     package var clusterID: String
     package var partitions: Int
-    /// An incomplete configuration file, as JSON text.
+    /// The incomplete configuration file from which the new node builds its own, as JSON text.
     package var template: String
     /// The control addresses of the nodes if the controller is embedded; otherwise empty.
     package var controllers: [String] = []
-    /// The addresses that other nodes advertise.
+    /// The addresses that the other nodes advertise: their client, peer and control addresses.
     package var addresses: [String] = []
     /// The invitation's ID, in decimal. Present in the response to `POST`.
     package var invitation: String?
@@ -49,7 +49,7 @@ package struct TokensDocument: Codable, Hashable, Sendable {
     }
 
     package var tokens: [Token]
-    /// The processes that have not yet confirmed that they have applied and saved these tokens.
+    /// The nodes or controllers that have not yet confirmed that they have applied and saved these tokens.
     package var lagging: [String]
     /// The new secret, only in the response to `POST`.
     package var token: String?

@@ -26,7 +26,7 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     }
 
     package var status = "controller up"
-    /// The number of nodes that are up.
+    /// The number of nodes that are up; the same as `nodes.up`.
     package var workersCount: Int
     package var verdict: Verdict
     /// Sentences that explain why the health status is not `ok`.
@@ -35,8 +35,8 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var reasonCodes: [ReasonCode]?
     /// The node that each entry of `reasons` is about; `nil` (null) unless its code begins with `node_`.
     package var reasonNodes: [String?]?
-    /// Remarks for operators about conditions that do not affect service. Releases of cluster level 5 do not send this
-    /// field.
+    /// Remarks for operators about matters that do not affect service. Releases that support only cluster level 5 do
+    /// not send this field.
     package var notes: [String]?
     /// Actions that the operator can take. Absent when there is nothing to do, and in releases before 0.5.0.
     package var advice: [AdviceDocument]?
@@ -52,15 +52,16 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var alarm: [String]?
     /// Whether the controller can store its state. Every published release sends this field.
     package var storable: Bool?
-    /// Whether repairs are suspended until an operator runs `kv recover`. Releases of cluster level 5 do not send this
-    /// field.
+    /// Whether repairs are suspended until an operator runs `kv recover`. Releases that support only cluster level 5 do
+    /// not send this field.
     package var recoveryNeeded: Bool?
-    /// The node that runs the embedded controller. Absent with a separate controller, and while none is active.
+    /// The name of the node that runs the embedded controller. Absent with a separate controller, and while no node
+    /// runs the controller.
     package var active: String?
     /// The nodes that replicate the embedded controller's state. The controller needs a majority of them.
     package var controllerNodes: [String]?
-    /// Set while the controller's state is moving to other nodes, or is about to move. During that time, the controller
-    /// still needs its previous replicas.
+    /// Set while the controller's stored state is moving to other nodes, or is about to move. Until the move ends, the
+    /// controller still needs the nodes that have replicated its state so far.
     package var controllerMoving: Bool?
     /// The partial failures of running nodes; absent when there are none.
     package var conditions: [ConditionDocument]?
@@ -112,8 +113,8 @@ package struct PartitionCountsDocument: Codable, Hashable, Sendable {
     package var moving = 0
     package var underReplicated = 0
     package var leaderless = 0
-    /// The number of partitions that should move but have not started. They are counted under their current state as
-    /// well.
+    /// The number of partitions whose replicas should move but have not started to. Each of them is also counted under
+    /// its current state.
     package var waiting = 0
 
     package init() {}
@@ -155,7 +156,7 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
     /// The stable code of each entry in `reasons`. Absent in older releases.
     package var reasonCodes: [String]?
     package var node: String
-    /// The node's ID; `nil` (null) while it is not a member.
+    /// The node's ID; `nil` (null) while the node does not belong to the cluster.
     @OrNull package var id: UInt32?
     package var cluster: String
     /// The cluster ID, which distinguishes clusters with the same name. Absent without a cluster map, and in older
@@ -206,7 +207,7 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
     }
 }
 
-/// The field that is common to the controller's and a node's response to `GET /health`.
+/// The cluster's name, decoded from either the controller's or a node's response to `GET /health`.
 package struct ClusterNameDocument: Codable, Hashable, Sendable {
     package var cluster: String
 }

@@ -36,7 +36,7 @@ package struct WriteResultDocument: Codable, Hashable, Sendable {
     /// The value after an increment; otherwise absent.
     package var value: String?
     package var version: String
-    /// The number of replicas that had the write on disk. `required` is the number that the write needed.
+    /// The number of replicas that had the write on disk. `required` is the number of replicas that had to have it.
     package var acks: Int
     package var required: Int
     /// A trace of the write. Present only if the client requested it.
@@ -47,8 +47,8 @@ package struct WriteResultDocument: Codable, Hashable, Sendable {
         /// The node that received the client's request.
         package var asked: String
         package var leader: String
-        /// The time from the write's arrival to its commit, in milliseconds. This field and `members` are present only
-        /// if the client sent the write directly to the leader.
+        /// The time from the write's arrival until it was chosen (committed), in milliseconds. This field and `members`
+        /// are present only if the client sent the write directly to the leader.
         package var chosenMs: Double?
         package var members: [Member]?
 
@@ -74,7 +74,8 @@ package struct WriteResultDocument: Codable, Hashable, Sendable {
 /// `GET /keys`: a page of a listing.
 package struct KeysDocument: Codable, Hashable, Sendable {
     package var keys: [EntryDocument]
-    /// The common prefixes, up to the delimiter, of keys that were not listed themselves.
+    /// The key prefixes that end at the request's delimiter. Each stands for the keys that begin with it, which are not
+    /// in `keys`.
     package var prefixes: [String]
     /// The cursor for the next page; `nil` (null) on the last page.
     @OrNull package var nextCursor: String?
@@ -141,7 +142,8 @@ package struct BatchResultsDocument: Codable, Hashable, Sendable {
         package var title: String?
         package var detail: String?
         package var code: String?
-        /// If the write failed, the number of replicas that are known to have it on disk.
+        /// For a failed write, the number of replicas that are known to have it on disk. A successful write has `acks`
+        /// instead.
         package var acked: Int?
         package var outcome: String?
         /// The receipt that the client must send to renew or delete a session. Only in the response to `POST /session`.

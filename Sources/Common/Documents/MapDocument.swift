@@ -97,7 +97,7 @@ package struct KeyMapDocument: Codable, Hashable, Sendable {
     package var slot: Int
     package var partition: Int
     package var epoch: UInt64
-    /// The preferred leader.
+    /// The name of the preferred leader, which may differ from the current `leader`.
     package var primary: String
     /// `nil` (null) while the partition has no leader.
     @OrNull package var leader: String?

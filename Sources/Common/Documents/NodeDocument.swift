@@ -23,7 +23,7 @@ package struct NodeDocument: Codable, Hashable, Sendable {
         /// The node is configured, but has never sent a heartbeat.
         package static let waiting: State = "waiting"
         package static let draining: State = "draining"
-        /// The node is a member, but has no replicas yet.
+        /// The node belongs to the cluster, but has no replicas yet.
         package static let joining: State = "joining"
         package static let up: State = "up"
 
@@ -33,10 +33,10 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     }
 
     package var name: String
-    /// The node's ID; 0 while it is not a member.
+    /// The node's ID; 0 while the node does not belong to the cluster.
     package var id: UInt32 = 0
     package var state: State
-    /// Sentences that explain the state or the node's limits.
+    /// Sentences that explain the node's state or its problems.
     package var reasons: [String]
     /// The code of each entry of `reasons`. Older releases don't send it.
     package var reasonCodes: [ReasonCode]?
@@ -55,14 +55,14 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     /// The name that the backend reports, which for a plugin differs from `backend`. Older releases don't send it.
     package var backendName: String?
     package var backendChange: BackendChangeDocument?
-    /// `true` if a compaction would convert the data to a better disk format; otherwise absent.
+    /// `true` if a compaction would convert the data to a disk format that is smaller or faster; otherwise absent.
     package var gainsFromMigration: Bool?
     package var keys: UInt64 = 0
     package var bytesOnDisk: UInt64 = 0
     /// The part of `bytesOnDisk` that the backend can overwrite without growing its files. Absent for older nodes.
     package var bytesReusable: UInt64?
-    /// The disk space that the journal and the reserve for a full disk use, in addition to `bytesOnDisk`. Absent for
-    /// older nodes.
+    /// The disk space used by the journal and by the reserve that is kept in case the disk fills up. `bytesOnDisk` does
+    /// not include it. Absent for older nodes.
     package var bytesReserved: UInt64?
     /// The node's recent storage latencies. Absent for older nodes, for nodes that are down, and in the first seconds
     /// after a start.
@@ -86,7 +86,8 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     /// The number of times that a replica was quarantined as corrupt since the node started. This counter and
     /// `verificationMismatches` are absent until the node detects corruption.
     package var quarantines: UInt64?
-    /// The number of confirmation rounds of verified reads in which this node's versions differed from the leader's.
+    /// The number of times that this node's versions differed from the leader's while a verified read was being
+    /// confirmed. Each round of confirmation counts once.
     package var verificationMismatches: UInt64?
 
     /// Creates a document for a node about which nothing else is known.

@@ -40,10 +40,10 @@ package struct PolicyDocument: Codable, Hashable, Sendable {
     package var nodes: Int
     /// The number of partitions that do not match the policy yet, or are moving.
     package var partitionsLeft: Int
-    /// The reason that a policy change is pending; absent if no change is pending.
+    /// Explains what a pending policy change is waiting for; absent if no change is pending.
     package var pending: String?
-    /// Explains why the configuration's policy is not applied, and gives the command that applies it. Present if the
-    /// configuration specifies a different policy.
+    /// Explains why the policy in the configuration is not applied, and gives the command that applies it. Present if
+    /// that policy differs from the one in this document.
     package var unapplied: String?
 
     package init(
@@ -96,12 +96,13 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
             package init(rawValue: String) { self.rawValue = rawValue }
 
             package static let responded: State = "answered"
-            /// The node's data directory was restored from an older copy. The node resyncs the partitions for which
-            /// other replicas have all the data.
+            /// The node's data directory was restored from an older copy. The node resyncs each partition that is
+            /// complete on other replicas.
             package static let restoredFromCopy: State = "put_back"
             /// The node has not responded to the recovery.
             package static let silent: State = "silent"
-            /// The node claims to have data, but is not known to be a member. The operator must include or exclude it.
+            /// The node claims to have data, but is not known to belong to the cluster. The operator must include it in
+            /// the recovery or exclude it.
             package static let unverified: State = "unverified"
             /// The node's response is ignored.
             package static let excluded: State = "excluded"
@@ -111,8 +112,8 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
         package var state: State
         package var mapEpoch: UInt64?
         package var keys: UInt64?
-        /// Set if the node is `silent`, but a process without data is running under its name. The operator need not
-        /// stop that process.
+        /// Set if the node is `silent`, but a process without data is running under the node's name. The operator need
+        /// not stop that process.
         package var empty: Bool?
 
         package init(name: String, state: State, mapEpoch: UInt64? = nil, keys: UInt64? = nil) {
@@ -133,7 +134,7 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
     package var done: Bool
     /// Whether the cluster needs a recovery.
     package var needed: Bool
-    /// The cluster level. Binaries that do not support it cannot be started after the recovery.
+    /// The cluster level. After the recovery, only binaries that support this level can be started.
     package var level: Int
     package var nodes: [Node]
     package var partitions: Int
@@ -151,13 +152,13 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
     package var plan: String?
     /// The nodes that know that an earlier recovery has dropped them from the cluster. Absent if empty.
     package var leftBehind: [String]?
-    /// The assumption under which this document's account of data loss holds, as text for the operator. Absent if loss
-    /// is already expected in every partition.
+    /// The assumption on which the reported data loss is based, as text for the operator: for example, that no
+    /// responding node was restored from a copy unnoticed. Absent if every partition is already in `incomplete`.
     package var assumption: String?
     package var advice: [AdviceDocument]?
 
-    /// `nodesToStop` as text. If a process is responding under one of these names, the text refers to the node's
-    /// earlier process, which uses the node's previous data directory.
+    /// `nodesToStop` as text for the operator. A node whose name is in use by a responding process appears as "the
+    /// earlier process of NAME": the process to stop is the one that uses the node's previous data directory.
     package var processesToStop: String {
         nodesToStop.map { name in
             let isRunning: Bool = nodes.contains {

@@ -31,10 +31,11 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
         package var progress: Progress?
         /// The number of members that must store a write. This and `readQuorum` are absent if both are majorities.
         package var writeQuorum: Int?
-        /// The number of members that must respond to a read. A write also needs at least this many members to respond.
+        /// The number of members that must respond to a read. A write needs this many responses too, in addition to
+        /// meeting `writeQuorum`.
         package var readQuorum: Int?
-        /// Whether reads succeed; `writes` is the same for writes. Older releases omit `reads`, `writes` and
-        /// `redundancy`.
+        /// Whether the partition can serve reads; `writes` is the same for writes. Older releases omit `reads`,
+        /// `writes` and `redundancy`.
         package var reads: Bool?
         package var writes: Bool?
         package var redundancy: RedundancyDocument?

@@ -4,7 +4,8 @@ package struct ProblemDocument: Codable, Hashable, Sendable {
     package var title: String?
     package var status: Int?
     package var detail: String?
-    /// A stable error code; absent if the response came from another kind of server.
+    /// A stable error code; absent if the response did not come from a node or controller, but from a proxy, for
+    /// example.
     package var code: String?
     /// The number of members that must have the write on disk. `acked` is the number that are known to have it.
     package var required: Int?

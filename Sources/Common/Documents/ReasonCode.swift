@@ -1,4 +1,5 @@
-/// The stable code of a health reason or an event; see docs/reference/health.md. Node condition codes are also valid.
+/// The stable code of a health reason or an event; see docs/reference/health.md. The `code` of a `ConditionDocument` is
+/// also a valid reason code.
 package struct ReasonCode: OpenEnum {
     package let rawValue: String
     package init(rawValue: String) { self.rawValue = rawValue }

@@ -10,11 +10,12 @@ package struct StateChanges: Codable, Hashable, Sendable {
     /// All groups of moves in progress, not only those that changed.
     package var work: [PartitionsDocument.Work]?
 
-    /// Computes the differences between two states.
+    /// Computes the differences between two states of the cluster.
     /// - Parameters:
     ///   - old: the previous state, as `withoutTimes` returns it.
     ///   - new: the current state, as `withoutTimes` returns it.
-    ///   - timed: the current state with its times, from which the changed entries are taken.
+    ///   - timed: the current state including the fields that `withoutTimes` clears. The changed entries are taken from
+    ///     it.
     package init(from old: StateDocument, to new: StateDocument, withTimes timed: StateDocument) {
         if old.health != new.health { health = timed.health }
         if old.work != new.work { work = timed.work }

@@ -44,7 +44,7 @@ package struct TransactionDocument: Codable, Hashable, Sendable {
 
 /// The response to `POST /txn`.
 package struct TransactionResultDocument: Codable, Hashable, Sendable {
-    /// Whether all comparisons held, so that `then` ran.
+    /// Whether all comparisons held, so that `then` ran. If `false`, the transaction ran its `else` branch instead.
     package var committed: Bool
     /// The results of the branch that ran, in the order of its operations.
     package var results: [BatchResultsDocument.Result]

@@ -1,5 +1,5 @@
-/// Base64 (RFC 4648), with padding for values, and URL-safe without padding for cursors. Decoding is strict: it rejects
-/// spaces, missing padding and nonzero trailing bits.
+/// Base64 (RFC 4648) in two variants: standard with padding, for values, and URL-safe without padding, for cursors.
+/// Decoding is strict: it rejects spaces, missing padding and nonzero trailing bits.
 ///
 /// Foundation is not used because it accepts invalid input: it decodes `QR==`, and turns `====` into a zero byte.
 package enum Base64 {

@@ -2,8 +2,8 @@ import KVProtocols
 
 // The HTTP fast path calls these helpers from another module, so the small functions are inlinable.
 
-/// A buffer for building responses. Appending a few bytes at a time is several times cheaper than with an array, and
-/// the saving is even larger compared with a network buffer.
+/// A buffer for building responses. Appending a few bytes at a time to it is several times cheaper than appending them
+/// to an array, and cheaper by an even larger factor than appending them to a network buffer.
 @usableFromInline
 package struct ByteSink {
     /// The allocated bytes, of which the first `count` are used.
@@ -17,7 +17,7 @@ package struct ByteSink {
     /// - Parameter capacity: the expected length in bytes, to avoid reallocations. It is not a limit.
     @inlinable
     package init(capacity: Int) {
-        // `Array`'s initializers that take a count look up the array's type at run time on every call.
+        // Avoids `Array`'s initializers that take a count, which look up the array's type at run time on every call.
         self.init()
         grow(by: max(32, capacity))
     }
@@ -110,7 +110,8 @@ package struct ByteSink {
 }
 
 /// Tests eight bytes of text in parallel (SWAR). Each test returns a mask in which the top bit of a byte is set if that
-/// byte matches. The bit may also be set because a byte at a lower address matches, so only a zero mask is exact.
+/// byte matches. A match can also set the bit of a later byte that does not match, so a mask only tells whether any
+/// byte matches.
 @usableFromInline
 package struct EightBytes {
     @inlinable static var lowBits: UInt64 { 0x0101_0101_0101_0101 }

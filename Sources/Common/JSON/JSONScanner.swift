@@ -10,8 +10,8 @@ package struct JSONScanner {
     private let bytes: UnsafeRawBufferPointer
     package private(set) var offset = 0
     private var depth = 0
-    /// The field names of the open objects, for detecting duplicates. The first name of each object is omitted, because
-    /// most objects have only one field and then need no array.
+    /// The field names of the objects that are being read, for detecting duplicates. The first name of each object is
+    /// kept in a local variable instead, because most objects have only one field and then need no array.
     private var openFieldNames: [String] = []
 
     package init(_ bytes: UnsafeRawBufferPointer) {

@@ -32,8 +32,9 @@ package struct BackupPage: Sendable {
     package enum State: String, Codable, Sendable {
         /// Whether further pages follow (`more`), or this is the partition's last page (`complete`).
         case more, complete
-        /// The scan no longer exists (`lost`), or keys were overwritten faster than the client fetched their old values
-        /// (`overflowed`). The client must discard the partition's pages and restart its scan.
+        /// The scan no longer exists (`lost`), or keys were overwritten faster than the client fetched the values that
+        /// they had at the scan's point in time (`overflowed`). The client must discard the partition's pages and
+        /// restart its scan.
         case lost, overflowed
     }
 

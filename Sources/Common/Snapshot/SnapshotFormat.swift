@@ -61,11 +61,11 @@ public struct SnapshotHead: Hashable, Sendable, Codable {
     public var createdAt: UInt64
     /// The prefix of the saved keys; empty if all keys were saved.
     public var prefix: String
-    /// Whether each partition was read at a single point in time. Older releases neither write nor read this field and
-    /// the other optional fields.
+    /// Whether each partition was read at a single point in time. Older releases neither write nor read the optional
+    /// fields, including this one.
     public var isPointInTime: Bool?
     /// The ballot counter (first component) of the versions that partition 0 was assigning when the snapshot was taken.
-    /// The saved records may all have lower counters.
+    /// It can be higher than the counter of every saved record.
     public var counter: UInt64?
     /// The cluster's token hashes and revocations. Present if an administrator saved all of the cluster's keys.
     package var tokens: TokenLedger?
@@ -91,8 +91,8 @@ public struct SnapshotEnd: Hashable, Sendable, Codable {
     public var tombstones: UInt64 = 0
     /// The total length of all keys and values, in bytes.
     public var bytes: UInt64 = 0
-    /// An order-independent checksum of only the keys and values. Snapshots with the same content have the same
-    /// checksum, regardless of their versions.
+    /// An order-independent checksum of only the keys and values. Snapshots with the same keys and values have the same
+    /// checksum, even if the records' versions differ.
     public var content: UInt64 = 0
 
     public init() {}
