@@ -27,8 +27,9 @@ public struct Change: Hashable, Sendable {
     /// The transaction's ID, which is the same for all of its changes. Those changes arrive consecutively. `nil` for a
     /// change that is not part of a transaction.
     public var transaction: String?
-    /// Whether the watch delivers no further change of the same transaction. It is always `true` outside a transaction.
-    /// Older servers do not mark the end of a transaction, so it is `false` for all changes in their transactions.
+    /// Whether this is the last change of its transaction that the watch delivers. It is always `true` outside a
+    /// transaction. Older servers do not mark the end of a transaction, so it is `false` for all changes in their
+    /// transactions.
     public var isLast = true
 
     package init(
@@ -93,8 +94,8 @@ extension StoreClient {
 ///
 /// Changes to one key arrive in order. If the connection drops, the watch reconnects to any node and resumes at its
 /// position. Changes may then be repeated, so use their versions to detect duplicates. The client's timeout applies
-/// only to the first connection. The watch throws `StoreError` if no server is reachable by then, or if something other
-/// than this store responds.
+/// only to the first connection. The watch throws `StoreError` if no server is reachable within that timeout, or if
+/// something other than this store responds.
 ///
 /// Only one task may read a watch at a time. A new iteration resumes at `position`.
 public final class Watch: AsyncSequence, Sendable {
@@ -153,7 +154,7 @@ public final class Watch: AsyncSequence, Sendable {
                         attempts.restartTimeout()
                         if let converted = try convert(event) { return converted }
                     }
-                    source = nil  // The server is shutting down.
+                    source = nil  // The server ended the stream, as it does at shutdown.
                     _ = await attempts.backoffIgnoringDeadline()
                 } catch {
                     source = nil

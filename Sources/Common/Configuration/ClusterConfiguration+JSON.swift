@@ -138,7 +138,7 @@ extension LimitsConfiguration {
             ("keep_alive_ms", .milliseconds(keepAlive)),
             ("redis_script_timeout_ms", .milliseconds(redisScriptTimeout)),
         ]
-        // Omit the default, because releases before 0.5.0 reject it as too large.
+        // Omit the default value, because releases before 0.5.0 reject that value as too large.
         if maxStreams != Self.defaultMaxStreams { members.append(("max_streams", .int(maxStreams))) }
         if let memoryBytes { members.append(("memory_bytes", .int(memoryBytes))) }
         return .members(members)

@@ -36,8 +36,8 @@ public struct ClusterConfiguration: Hashable, Sendable {
     package let allowBootstrap: Bool
     /// Whether a partition may have at most one replica in each zone.
     package let isolateZones: Bool
-    /// Host names that clients use to reach this cluster in addition to those in its addresses, such as a proxy's name.
-    /// They are in lowercase and have no port. Empty by default.
+    /// Additional host names that clients use to reach this cluster, such as a proxy's name. The hosts of the
+    /// configured addresses need not be listed. The names are in lowercase and have no port. Empty by default.
     public let hosts: [String]
     /// The separate controller process; `nil` if the controller is embedded in the nodes.
     public let controller: ControllerConfiguration?
@@ -72,9 +72,10 @@ public struct ControllerConfiguration: Hashable, Sendable {
     public let listen: NetworkAddress
     /// The address at which nodes reach the controller. Defaults to `listen`.
     public let advertise: NetworkAddress
-    /// The URL for browsers, without a trailing slash. Defaults to `http://` followed by `advertise`.
+    /// The URL for browsers, without a trailing slash. Defaults to `advertise` with the scheme `http`, or `https` if
+    /// TLS is enabled.
     public let publicURL: String
-    /// The backend that stores the cluster map and the events.
+    /// The backend that stores the cluster map and the cluster's event log.
     public let backend: BackendConfiguration
     public let log: LogConfiguration
 }
@@ -112,7 +113,8 @@ public struct NodeConfiguration: Hashable, Sendable {
     public let advertise: NetworkAddress
     /// The address at which peers reach the node. Defaults to `peerListen`.
     public let peerAdvertise: NetworkAddress
-    /// The URL for browsers and clients, without a trailing slash. Defaults to `http://` followed by `advertise`.
+    /// The URL for browsers and clients, without a trailing slash. Defaults to `advertise` with the scheme `http`, or
+    /// `https` if TLS is enabled.
     public let publicURL: String
     /// The control port; `nil` for a node that cannot host the controller.
     public let control: ControlPortConfiguration?
@@ -139,8 +141,8 @@ public struct BackendConfiguration: Hashable, Sendable {
     /// The shared library of a plugin backend, as a bare name or a path. A relative path is relative to the working
     /// directory. `nil` for other backend types.
     public let library: String?
-    /// The options with which the backend is opened. Contains only names that the factory knows, and `library` if there
-    /// is one. The backend interprets the values.
+    /// The options with which the backend is opened. Contains only names that the factory knows. For a plugin, it also
+    /// contains `library`, as the option of that name. The backend interprets the values.
     public let options: [String: OptionValue]
 
     init(type: String, path: String, library: String? = nil, options: [String: OptionValue]) {
@@ -161,9 +163,9 @@ public struct LimitsConfiguration: Hashable, Sendable {
     /// JSON. Defaults to 2 × `maxValueBytes` + 1 MiB.
     public let maxBodyBytes: Int
     /// The size limit of the overlay (write buffer), in bytes of unflushed records. Writers wait while the limit is
-    /// exceeded. Defaults to 64 MiB.
+    /// exceeded. Defaults to 64 MiB or 4 × `maxValueBytes`, whichever is larger.
     public let overlayBytes: Int
-    /// The size of one preallocated journal file. Defaults to 16 MiB.
+    /// The size of one preallocated journal file. Defaults to 16 MiB or 2 × `maxValueBytes`, whichever is larger.
     public let journalSegmentBytes: Int
     /// The maximum number of concurrent requests; more are rejected with status 503. Defaults to 4096.
     public let maxInflight: Int
@@ -172,12 +174,13 @@ public struct LimitsConfiguration: Hashable, Sendable {
     public let scrubBytesPerSecond: Int
     /// The minimum time from the start of one scrub pass to the next.
     public let scrubInterval: Duration
-    /// The disk space reserved for deletes and repairs, in bytes. If the data directory's disk has less free space, the
-    /// node rejects client writes other than deletes in the partitions that it leads. Defaults to 128 MiB; 0 disables
-    /// the reserve.
+    /// The disk space reserved for deletes and repairs, in bytes. While the data directory's disk has less free space
+    /// than this, the partitions that the node leads reject all client writes except deletes. Defaults to 128 MiB; 0
+    /// disables the reserve.
     public let diskReserveBytes: Int
-    /// The maximum number of concurrent watches; more are rejected with status 503. Defaults to 32,768. A limit above
-    /// 4,096 is lowered to fit the machine.
+    /// The maximum number of concurrent watches and other event streams; more are rejected with status 503. Defaults to
+    /// 32,768. If the value is above 4,096, the node lowers it as needed to fit the machine's memory and open file
+    /// limit.
     public let maxStreams: Int
     static let defaultMaxStreams: Int = 32_768
     /// The idle timeout of connections, which must exceed the idle timeouts of proxies and clients. Defaults to 120 s.
@@ -185,8 +188,8 @@ public struct LimitsConfiguration: Hashable, Sendable {
     /// The memory for requests, responses, Redis, backups and the write buffer, in bytes. If `nil`, which is the
     /// default, the node derives it from the machine's memory.
     public let memoryBytes: Int?
-    /// The maximum size of a value that a Redis client may write, in bytes; at most 8 MiB. Defaults to `maxValueBytes`
-    /// if that setting is configured, and otherwise to 8 MiB.
+    /// The maximum size of a value that a Redis client may write, in bytes; at most 8 MiB. Defaults to the smallest of
+    /// 8 MiB, half of `overlayBytes`, and `maxValueBytes` if that is set explicitly.
     public let maxRedisValueBytes: Int
     /// How long the Redis scripts of one command or transaction may run in the partitions that this node leads.
     /// Defaults to 5 s.

@@ -65,8 +65,8 @@ extension ClusterDraft {
                 $0.machine == listener.machine && $0.address.value.collides(with: listener.address.value)
             }
             earlierListeners.append(listener)
-            // If the advertised addresses collide too, as they do by default, the loop above has reported the
-            // collision.
+            // If the two listeners' advertised addresses also collide, the loop above has already reported the
+            // collision. That is the usual case, because an advertised address defaults to the listening address.
             guard let first, !advertisedAddressesCollide(listener, first) else { continue }
             problems.report(
                 listener.address,

@@ -1,7 +1,7 @@
 internal import KVProtocols
 
-/// The whole configuration during validation. An invalid setting is `nil`, and its problem has been reported. Settings
-/// keep their location, so that the checks between settings can report it too.
+/// The whole configuration during validation. An invalid setting is `nil`, and its problem has been reported. Each
+/// setting keeps its location, so that a check that compares several settings can report where the problem is.
 struct ClusterDraft {
     private(set) var name: Located<String>?
     private(set) var partitions: Located<Int>?

@@ -3,7 +3,8 @@ package import KVProtocols
 /// A configuration that an application builds in code, for a cluster with an embedded controller. It produces the same
 /// JSON tree as a file, so the same validation applies.
 ///
-/// Each value has a `source`: the name of the argument that error messages refer to.
+/// Each value has a `source`: the name under which the application supplied it, which error messages show in place of a
+/// line number. Problems with the configuration as a whole name `members`, the application's list of nodes.
 package struct ComposedConfiguration {
     private var root: JSONNode
     private var nodes: [JSONNode] = []
@@ -56,8 +57,8 @@ package struct ComposedConfiguration {
 }
 
 extension JSONNode {
-    /// Like `set`, but replaces any non-object along the path with an object. Validation then reports that the setting
-    /// has the wrong type.
+    /// Like `set`, but replaces any non-object along the path with an object. If the replaced value was a scalar
+    /// setting, validation then reports that this setting has the wrong type.
     fileprivate mutating func setReplacingNonObjects(_ path: [String], to node: JSONNode) {
         var current = self
         for (depth, name) in path.dropLast().enumerated() {

@@ -18,7 +18,8 @@ public struct ConfigurationProblem: Hashable, Sendable {
 public struct ConfigurationProblems: Error, Hashable, Sendable, CustomStringConvertible {
     /// The name of the text, usually a file's path.
     public let source: String
-    /// The problems in the order found: the cluster, the controller, the nodes, then constraints among them.
+    /// The problems in the order found: those of the `cluster` section, of the controller and of the nodes, then
+    /// conflicts between settings.
     public let problems: [ConfigurationProblem]
 
     /// The maximum number of problems that `description` prints.

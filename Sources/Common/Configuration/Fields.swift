@@ -94,7 +94,8 @@ struct Fields {
         return Located(value: value, path: text.path, origin: text.origin)
     }
 
-    /// Reads an integer in `range`, or `fallback` if absent. A duration or a size can also be a string with a unit.
+    /// Reads an integer in `range`, or `fallback` if absent. If `name` denotes a duration (`…_ms`) or a size
+    /// (`…_bytes`), the value can also be a string with a unit.
     func integer(
         _ name: String, in range: ClosedRange<Int>, default fallback: Int, _ log: inout ProblemLog
     ) -> Located<Int>? {

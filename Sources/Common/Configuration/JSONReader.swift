@@ -151,7 +151,7 @@ struct JSONReader {
         case .missingHexDigit:
             let digits = bytes[offset...].prefix { hexadecimalValue($0) != nil }
             return expectationError("four hexadecimal digits", at: digits.endIndex)
-        // The scanner has stopped after the zero.
+        // The scanner has stopped after the zero, so the error points there by default.
         case .leadingZero: return parseError("a number must not have a leading zero")
         case .missingDigit: return expectationError("a digit", at: offset)
         case nil: return parseError(error.message, at: offset)

@@ -9,7 +9,9 @@ package struct JoinConfiguration {
     private static let origin = Origin.override("--join")
 
     /// Parses an existing configuration.
-    /// - Parameter text: a template, or a joined node's file.
+    /// - Parameters:
+    ///   - text: the result of `template(of:)`, or the file of a node that has already joined.
+    ///   - source: the name of the text in error messages.
     package init(text: String, source: String) throws(ConfigurationProblems) {
         do throws(JSONParseError) { root = try JSONReader.read(text) } catch {
             throw ConfigurationProblems(
@@ -90,7 +92,8 @@ package struct JoinConfiguration {
         var controller = Self.jsonNode(.object([]))
         controller.set(["listen"], to: Self.jsonNode(.string(address)))
         if let url { controller.set(["public_url"], to: Self.jsonNode(.string(url))) }
-        // The format requires a backend, but no controller process is started from this file.
+        // The file format requires a backend for the controller. This one is a placeholder, because no controller
+        // process is started from this file.
         controller.set(["backend", "type"], to: Self.jsonNode(.string("file")))
         controller.set(["backend", "path"], to: Self.jsonNode(.string("/dev/null/unused")))
         root.set(["controller"], to: controller)
@@ -143,8 +146,8 @@ package struct JoinConfiguration {
         return document
     }
 
-    /// The file's text. It contains only the fields that were set, so that an edit of `listen` also changes the
-    /// addresses derived from it.
+    /// The file's text. It contains only the fields that were set, without the defaults. If a user later edits
+    /// `listen`, the addresses that default to it therefore change too.
     package var text: String { document.value.printed() + "\n" }
 
     /// Validates the configuration with the overrides applied, and returns it. The overrides also become part of

@@ -13,7 +13,8 @@ package struct MemoryPlan: Hashable, Sendable {
 
         package static let controller = Components(overlayBytes: 0, httpPorts: 1, redisListeners: 0, redisDatabases: 0)
 
-        /// The maximum size of the write buffer, which accepts records from peers until it holds twice `overlayBytes`.
+        /// The maximum size of the overlay (write buffer). It is twice `overlayBytes`, because the overlay accepts
+        /// records from peers up to that size.
         var writeBufferBytes: Int { 2 * overlayBytes }
         var redisWorkBytes: Int { redisDatabases * MemoryPlan.redisWorkBytesPerDatabase }
         package var minimumBytes: Int { total(\.minimum) }
@@ -38,8 +39,8 @@ package struct MemoryPlan: Hashable, Sendable {
         static let redisBuffers = Pool(minimum: 160 << 20, preferred: 256 << 20)
     }
 
-    /// The working memory of one Redis database on its leader, which runs one request at a time, plus the heap of one
-    /// script.
+    /// The memory that a leader needs to run the commands of one Redis database: 256 MiB for one request, because it
+    /// runs one at a time, plus 64 MiB for the heap of one script.
     private static let redisWorkBytesPerDatabase = (256 + 64) << 20
 
     package let totalBytes: Int

@@ -98,8 +98,8 @@ extension NodeDraft {
         let memory = fields.integer("memory_bytes", in: mebibyte...1 << 50, default: 0, &problems)
         let script = fields.integer(
             "redis_script_timeout_ms", in: 10...60_000, default: RedisDraft.defaultScriptTimeoutMilliseconds, &problems)
-        // By default, a configured `max_value_bytes` also applies to Redis, and the Redis limit shrinks to fit a small
-        // write buffer.
+        // The default of `max_redis_value_bytes` is capped at `max_value_bytes` if that is set explicitly, and at half
+        // of `overlay_bytes`.
         let inheritedValueLimit: Int = fields.jsonNode("max_value_bytes") == nil ? .max : valueLimit
         let redisValue = fields.integer(
             "max_redis_value_bytes", in: 1...ValueLimits.defaults.redis,

@@ -33,8 +33,8 @@ public struct Overrides: Hashable, Sendable {
 
     /// The path of the configuration file, from `KV_CONFIG`. The caller reads the file.
     public var file: String?
-    /// The node to which the `node...` settings apply, from `KV_NODE_NAME` or a flag. Optional in a single-node
-    /// cluster.
+    /// The name of the node to which settings such as `nodeListen` apply, from `KV_NODE_NAME` or a flag. Optional if
+    /// the file lists only one node.
     public var node: String?
     /// Problems in the environment, which `ClusterConfiguration.load` reports together with all other problems.
     let problems: [ConfigurationProblem]
@@ -50,8 +50,8 @@ public struct Overrides: Hashable, Sendable {
         problems = []
     }
 
-    /// Reads the variables whose names start with `KV_`. `load` reports unknown variables as problems, except those in
-    /// `alsoKnown` and those that Kubernetes sets for a Service whose name starts with `kv`.
+    /// Reads the variables whose names start with `KV_`. `ClusterConfiguration.load` later reports unknown variables as
+    /// problems, except those in `alsoKnown` and those that Kubernetes sets for a Service whose name starts with `kv`.
     public init(environment: [String: String], alsoKnown: [String] = []) {
         var log = ProblemLog()
         let knownNames = Setting.allCases.map(\.variable) + ["KV_CONFIG", "KV_NODE_NAME"] + alsoKnown
@@ -78,8 +78,9 @@ public struct Overrides: Hashable, Sendable {
 
     package subscript(setting: Setting) -> String? { values[setting]?.text }
 
-    /// Whether Kubernetes set the variable for a Service. Every Service has a `_SERVICE_HOST` variable, which
-    /// distinguishes its other variables from typos.
+    /// Whether Kubernetes set the variable for a Service, as it does `NAME_PORT…` and `NAME_SERVICE_…`. Every Service
+    /// also has a `NAME_SERVICE_HOST` variable, whose presence distinguishes these variables from typos. That variable
+    /// is not required if the name is just `KV`.
     private static func isSetByKubernetes(_ variable: String, in environment: [String: String]) -> Bool {
         let words: [Substring] = variable.split(separator: "_", omittingEmptySubsequences: false)
         return words.indices.contains { index in

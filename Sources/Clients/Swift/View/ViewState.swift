@@ -2,9 +2,9 @@
 /// stream.
 ///
 /// A listing is not a snapshot: it can contain half of a transaction, and be ahead of the stream. After a reset, the
-/// listing and the events are therefore merged without being shown to readers. The result is shown once a stream that
-/// was opened after the listing has caught up. The earlier stream cannot prove that it has caught up, because its
-/// heartbeats may predate the listing.
+/// listing and the events are therefore merged without being shown to readers. When the listing is complete, the view
+/// opens a new stream, and shows the result once that stream has caught up. The stream that delivered the reset cannot
+/// prove that it has caught up with the listing, because its heartbeats may predate the listing.
 struct ViewState: Sendable {
     enum Phase: Sendable {
         case awaitingReset, listing
@@ -85,7 +85,8 @@ struct ViewState: Sendable {
             pendingChangeBytes += VersionedMap.size(key: change.key, value: change.value)
             if change.isLast { applyPendingChanges() }
         case .heartbeat(let id, let isBehind):
-            // Older servers do not mark the end of a transaction, but a position never falls inside a transaction.
+            // Older servers do not mark the end of a transaction. A heartbeat with a position implies that end, because
+            // a position never falls inside a transaction.
             if id != nil { applyPendingChanges() }
             position = id ?? position
             isCaughtUp = !isBehind
