@@ -37,8 +37,8 @@ struct Recovery {
         if let currentRound, currentRound.fenceEpoch > 0 { return .inProgress }
         if view.settings.mode == .standby { return .noController }
         if let conflict { return conflict }
-        // If the controller has a map and its members send heartbeats, the senders from another cluster are the ones at
-        // fault, and are rejected.
+        // If the controller has a map and its members send heartbeats, its state is not in doubt. The foreign nodes are
+        // then rejected, and no recovery is needed.
         guard !foreignNodes.isEmpty, view.clusterMap == nil || view.heartbeats.isEmpty else { return nil }
         return .unknownCluster(nodes: foreignNodes.sorted())
     }
@@ -46,8 +46,8 @@ struct Recovery {
     /// Compares a node's heartbeat with the stored state, to detect that the state is lost or outdated.
     ///
     /// If the sender's `standing` (trust level) does not permit `.reportState`, the heartbeat is not evidence. It is
-    /// still recorded for a later recovery, because a lost or outdated state does not list the nodes that have joined
-    /// since. If the sender is a member, the other nodes' reports will confirm its membership.
+    /// still recorded for a later recovery, because a lost or outdated state does not list the nodes that joined after
+    /// it was saved. If the sender is a member, the other nodes' reports will confirm its membership.
     mutating func compareWithStoredState(
         _ heartbeat: Heartbeat, as standing: Standing, _ view: ClusterView, now: Int, events: EventRecorder
     ) {
@@ -157,8 +157,8 @@ struct Recovery {
             request: request, cluster: try clusterToRecover(request, view), fenceEpoch: 0, startedAt: view.now)
     }
 
-    /// Records the node's response to the current round. If the node has not responded yet, returns a reply that
-    /// requests its state.
+    /// Records the node's response to the current round if the heartbeat carries one. If the node has not responded
+    /// yet, returns a reply that requests its state.
     mutating func stateRequest(to heartbeat: Heartbeat, _ view: ClusterView) -> HeartbeatReply? {
         guard let sender = lastHeartbeats[heartbeat.name], !isNameTakenOver(heartbeat, view) else { return nil }
         return currentRound?.stateRequest(to: heartbeat, as: sender.standing, view)

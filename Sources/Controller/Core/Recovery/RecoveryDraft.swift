@@ -6,7 +6,8 @@ struct RecoveryDraft {
     var document: RecoveryDocument
     var map: ClusterMap
     var records: [NodeRecord]
-    /// The nodes that responded, but are no longer members.
+    /// The heartbeats of the nodes that are still running, but have left the cluster. `install` records them as
+    /// removed.
     var departedNodes: [Heartbeat]
     var formerNodes: [FormerNode]
     var policy: ReplicationPolicy?
@@ -67,8 +68,8 @@ struct RecoveryDraft {
                 && !records.contains { $0.name == old.name || $0.id == old.id }
         }
         next.nodes = records + removed
-        // All invitations are withdrawn, because an outdated state could revive invitations that were withdrawn
-        // earlier.
+        // Withdraw all invitations, because the stored state may be outdated, and list an invitation as valid although
+        // it was withdrawn.
         next.invitations = store.state.invitations?.filter { next.node(named: $0.name) == nil }.map(\.withdrawn)
         next.tokens = store.state.tokens
         next.former = formerNodes

@@ -94,9 +94,9 @@ struct RecoveryDrafter {
         return reportingNode
     }
 
-    /// Whether the node reports that an earlier recovery has dropped it, and the report is credible. The report is
-    /// credible if the node is in the map, and so is its witness (the member that told it about the recovery), if it
-    /// has one. What a node outside the map knows is outdated.
+    /// Whether the node reports that an earlier recovery has dropped it, and the report is credible. It is credible if
+    /// the map lists both the node and the node's witness, if any (the member that told it about the recovery). A node
+    /// that the map does not list has outdated information.
     private static func isLeftBehind(_ heartbeat: Heartbeat, _ map: ClusterMap) -> Bool {
         guard let evidence = heartbeat.leftBehind, map.node(heartbeat.node) != nil else { return false }
         return evidence.witness.map { map.node($0) != nil } ?? true
@@ -168,8 +168,9 @@ struct RecoveryDrafter {
     private static func rulesOutOtherController(
         _ responses: [RecoveryRound.Response], fence: UInt64, _ map: ClusterMap, restored: Set<NodeID>
     ) -> Bool {
-        // The failed separate controller may have handed over to an embedded controller, and the map that says so may
-        // have reached only nodes that did not respond.
+        // The map is that of a separate controller. Before it failed, that controller may have handed over to an
+        // embedded controller, and the map that says so may have reached only nodes that did not respond. Rule this out
+        // only if some node has no control address, and thus cannot run an embedded controller.
         guard let system = map.system else { return map.nodes.contains { $0.controlAddress == nil } }
         // An interrupted recovery may have created a system partition on other nodes.
         if fence == 0, responses.contains(where: { $0.holdings.fence > map.epoch }) { return false }
@@ -188,7 +189,8 @@ struct RecoveryDrafter {
         map.level >= ClusterLevel.quorums && map.policy != view.settings.policy ? map.policy : nil
     }
 
-    /// Whether the map records a newer state of the node's data directory than the node now has.
+    /// Whether the map shows that the node's data directory is outdated: the map has a different incarnation or a
+    /// higher boot counter than the heartbeat.
     private static func hasNewerState(_ map: ClusterMap, than heartbeat: Heartbeat) -> Bool {
         guard let record = map.node(heartbeat.node) else { return false }
         return record.incarnation != heartbeat.incarnation || record.boot > heartbeat.boot

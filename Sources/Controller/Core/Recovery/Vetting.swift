@@ -4,9 +4,9 @@ import KVProtocols
 /// Decides which nodes' responses a recovery trusts: the responses of members, and of the nodes that the operator names
 /// with `--include`.
 ///
-/// The reported maps are processed in ascending order of epoch, and a map is accepted only if the previous map lists
-/// its sender. A removed node therefore cannot gain trust by claiming a newer map: a member's map excludes the node
-/// before the node's own map is considered.
+/// The reported maps are processed in ascending order of epoch, and a map is accepted only if the last accepted map
+/// lists the node that reported it. A removed node therefore cannot gain trust by claiming a newer map: a member's map
+/// excludes the node before the node's own map is considered.
 struct Vetting {
     /// A node that sends heartbeats.
     struct Sender {
@@ -37,8 +37,8 @@ struct Vetting {
     /// - Parameter controllerMap: the controller's map, if it belongs to the cluster that is being recovered.
     init(_ round: RecoveryRound, senders: [Sender], controllerMap: ClusterMap?) {
         let request: RecoveryRequest = round.request
-        // Allow epochs above the plausible limit. A recovery chooses an epoch far above the highest reported one, so an
-        // earlier recovery, or the first round of this one, may have exceeded that limit.
+        // Raise the limit on epochs if the controller's map or this round's fence is already near or above it. That can
+        // happen because every recovery, including this one, chooses a fence far above the highest reported epoch.
         let ceiling: UInt64 = max(
             CounterRange.plausibleLimit, max(round.fenceEpoch, controllerMap?.epoch ?? 0) + 1 << 32)
         let candidates: [String: RecoveryRound.Response] = round.responses.filter { name, response in
@@ -95,8 +95,8 @@ struct Vetting {
         let reported: [Int]? = holdings?.partitions.filter(\.hasRecords).map { Int($0.partition.rawValue) }
         let claimedPartitions: [Int] =
             reported?.filter { map == nil || allPartitions.contains($0) } ?? Array(allPartitions)
-        // If a recovery has dropped the node, its data was already written off, unless the node has served requests
-        // since.
+        // If a recovery has dropped the node, the loss of its data was already accepted. The operator must decide again
+        // only if the node has diverged, that is, may have accepted writes since.
         let isDropped: Bool = map?.hasDropped(heartbeat) == true
         let isBarred: Bool =
             sender.standing == .barred && !isListed || isDropped && map?.hasDiverged(from: heartbeat) == false

@@ -83,7 +83,7 @@ struct Assessment {
         }
     }
 
-    /// The number of partitions in which reads and writes are unavailable; `nil` before the first map.
+    /// The number of partitions that cannot be read, and the number that cannot be written; `nil` before the first map.
     var unavailable: UnavailableDocument? {
         guard !partitions.isEmpty else { return nil }
         return UnavailableDocument(

@@ -25,8 +25,8 @@ struct DrainReport {
                 free: traffic.freeBytes(of: receiver))
         }.sorted { $0.node < $1.node }
         let shortage = ShortageDocument(forecast.shortage, view)
-        // Nodes of earlier releases report only their free space, which the planner does not use, so check their space
-        // here.
+        // Nodes of earlier releases do not report `bytesForMoves`, which the planner needs. Check their free space here
+        // instead.
         let overfilled: [String] = nodes.filter { node in
             view.heartbeats.values.contains { $0.name == node.node && $0.bytesForMoves == nil }
                 && node.free ?? .max < node.bytes

@@ -40,7 +40,7 @@ struct FailureReport {
         return Reason(.noQuorum, "\(effect.prefix(1).uppercased())\(effect.dropFirst()). \(advice)")
     }
 
-    /// One note for each node that is down, until its replicas begin to move.
+    /// One note for each node that is down, on what will happen to its replicas. The note ends when they begin to move.
     func notes() -> [String] {
         guard let map = view.clusterMap, !isRereplicationPaused else { return [] }
         let receivers: [NodeRecord] = view.state.members.filter {

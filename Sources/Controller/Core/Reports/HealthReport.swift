@@ -74,7 +74,8 @@ struct HealthReport {
 
     private func reasons(_ nodes: [NodeDocument], unavailable: Int) -> [Reason] {
         var reasons = splitReport.reasons() + SystemReport(view: view).reasons()
-        // A `Standby` cannot know whether the missing nodes will return.
+        // A standby, which reports the status while no controller is active, does not call for a recovery. It cannot
+        // know whether the missing nodes will return.
         if view.settings.mode != .standby {
             reasons += recovery.reasons(view, admission).map { Reason(.recoveryNeeded, $0) }
         }
@@ -193,9 +194,10 @@ struct HealthReport {
         ].flatMap { $0 }
     }
 
-    /// Notes about nodes that may be configured for another cluster. Such nodes are accepted anyway, because the
-    /// cluster's name is free text and may have been changed in only one file. For the same reason, nothing is reported
-    /// unless another node reports the same cluster name as the controller.
+    /// Notes about nodes whose configured cluster name differs from the controller's. They may be meant for another
+    /// cluster, but are accepted, because the name is free text and may have been changed in only one file. That file
+    /// may be the controller's, so there are no notes unless at least one node has the same cluster name as the
+    /// controller.
     private func clusterNameNotes() -> [String] {
         guard view.state.members.contains(where: { view.heartbeats[$0.id]?.clusterName == view.settings.cluster })
         else {

@@ -17,7 +17,7 @@ struct HostProblems {
         return [disk, tokens, portProblem].compactMap { $0 }
     }
 
-    /// Records whether the controller's node is reachable on its control port.
+    /// Records whether the node that runs the controller is reachable on its control port.
     /// - Parameter peers: the nodes that cannot reach the control port; empty while it is reachable.
     mutating func record(unreachable node: NodeInfo, from peers: [String], events: EventRecorder) {
         guard !peers.isEmpty else { return portProblem = nil }

@@ -7,7 +7,8 @@ import KVProtocols
 /// Use this only for status reports, never for decisions. A decision such as starting a move or marking a node as not
 /// ready would stop the failing requests, which are the only evidence of the problem.
 struct ObservedFailures {
-    /// A series of failed requests, with times in milliseconds of the controller's monotonic clock.
+    /// A series of failed requests that one node has reported. Times are in milliseconds of the controller's monotonic
+    /// clock.
     private struct Series {
         let reporter: NodeID
         let requests: FailedRequests
@@ -59,11 +60,11 @@ struct ObservedFailures {
         }
     }
 
-    /// Whether the failures belong to an outage that is over. They are still reported for a short time after the
-    /// outage, in case a node is flapping.
+    /// Whether the failures belong to an outage that is over. Returns `false` for a short time after the outage, so
+    /// that the failures remain reported if a node is flapping.
     private static func belongsToEndedOutage(_ series: Series, lastOutageAt outage: Int?, _ view: ClusterView) -> Bool {
-        // For failures with the cause `.leader` and no recorded outage, treat the controller's start as the end of an
-        // outage, because an embedded controller often starts when an outage has ended.
+        // If the requests were waiting for a leader and no outage is recorded, treat the controller's start as the end
+        // of an outage, because an embedded controller often starts when an outage has ended.
         guard let end = outage ?? (series.requests.cause == .leader ? view.startedAt : nil) else { return false }
         return series.lastAt <= end + postOutageMilliseconds && view.now >= end + 2 * postOutageMilliseconds
     }

@@ -1,8 +1,8 @@
 public import KVProtocols
 
 extension ReplicationPolicy {
-    /// A note for operators about the consequences of having only `nodes` nodes; `nil` if there are enough nodes to
-    /// tolerate a node failure.
+    /// A note for operators about the consequences of this policy in a cluster of `nodes` nodes. `nil` if there is
+    /// nothing to warn about, for example because the cluster can hold all replicas and tolerate a node failure.
     public func remark(nodes: Int) -> String? {
         guard nodes > 0, replicas > 1 else {
             return nodes > 1

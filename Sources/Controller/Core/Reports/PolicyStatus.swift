@@ -9,8 +9,8 @@ struct PolicyStatus {
     /// The policy that an operator last set with `kv policy`, or else the policy of the configuration file.
     ///
     /// The file's policy is ignored if it would lower the replication factor or the write quorum. Otherwise a mistake,
-    /// or an old file that earlier releases ignored, could lower them, and the operator would notice only when a disk
-    /// fails.
+    /// or an old setting that had no effect in earlier releases, could lower them, and the operator would notice only
+    /// when a disk fails.
     var desiredPolicy: ReplicationPolicy {
         if let operatorPolicy = view.state.policy { return operatorPolicy }
         guard let map = view.clusterMap, isFileWeaker(than: map.policy) else { return view.settings.policy }
@@ -24,8 +24,9 @@ struct PolicyStatus {
     func document(of map: ClusterMap, alarm: LossAlarm) -> PolicyDocument {
         let policy: ReplicationPolicy = map.level >= ClusterLevel.quorums ? desiredPolicy : map.policy
         let replicaCapacity: Int = replicaCapacity
-        // A standby has no record of the last `kv policy` command, so it infers the command from a policy that differs
-        // from the configuration, as a recovery does.
+        // A standby (which reports the status while no controller is active) has no record of the last `kv policy`
+        // command. Like a recovery, it assumes that a policy that differs from the configuration was set by that
+        // command.
         let isSetByCommand: Bool =
             view.state.policy != nil || view.settings.mode == .standby && policy != view.settings.policy
         var document = PolicyDocument(
@@ -70,8 +71,8 @@ struct PolicyStatus {
         "kv policy --replicas \(policy.replicas) --write-quorum \(policy.write) --read-quorum \(policy.read)"
     }
 
-    /// A note on why the change to the map's policy is still pending; `nil` if all partitions have the policy's replica
-    /// count and quorum sizes.
+    /// A note on why some partitions do not have the map's policy yet; `nil` if all partitions have the policy's
+    /// replica count and quorum sizes.
     private func pendingChangeNote(in map: ClusterMap, alarm: LossAlarm) -> String? {
         let replicas = min(map.policy.replicas, replicaCapacity)
         let pending = map.partitions.enumerated().filter { _, partition in
@@ -120,7 +121,8 @@ struct PolicyStatus {
         return [remark, pendingChangeNote(in: map, alarm: alarm), unappliedNote, unappliedOnNodesNote].compactMap { $0 }
     }
 
-    /// The number of nodes that may hold replicas.
+    /// The most replicas that a partition can have on the nodes that are not draining. With zone isolation, the nodes
+    /// of a zone count as one.
     var replicaCapacity: Int { view.maximumReplicasPerPartition(on: view.state.members.filter { !$0.isDraining }) }
 
     private func isInEffect(_ policy: ReplicationPolicy, in partition: Membership, replicaCapacity: Int) -> Bool {

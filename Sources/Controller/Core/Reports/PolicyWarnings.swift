@@ -1,7 +1,8 @@
 import Logging
 
-/// Warns an operator who has edited a configuration file and restarted that its replication policy is not in effect.
-/// There is one warning for the controller's file and one for the nodes' files, and each is logged once.
+/// Logs a warning when the replication policy in a configuration file is not in effect, for an operator who has edited
+/// the file and restarted the process. There is one warning for the controller's file and one for the nodes' files.
+/// Each is logged once, and again only if its cause goes away and returns.
 struct PolicyWarnings {
     private var wasLogged: (own: Bool, nodes: Bool) = (false, false)
 

@@ -1,11 +1,11 @@
 import KVDocuments
 import KVProtocols
 
-/// Finds unfinished restores in the audit trail. Only the client that runs a restore knows its outcome, and a killed
-/// client reports nothing.
+/// Finds unfinished snapshot restores in the audit trail. Only the client that runs a restore knows its outcome, and a
+/// killed client reports nothing.
 enum RestoreReport {
     /// How long an unfinished restore or a lost partition is reported. The note must expire, because the restore may
-    /// have been abandoned, or its client may be of a release that does not report the end of a restore.
+    /// have been abandoned, or its client may run a release that does not report the end of a restore.
     private static let lifetimeMilliseconds: Int = 7 * 86_400_000
     private static let maximumNotes = 4
 
@@ -43,8 +43,8 @@ enum RestoreReport {
             return requiredRanges.allSatisfy { other in restoredRanges.contains { other.clamped(to: $0) == other } }
         }
 
-        /// Whether the restore left no key missing. A restore that kept existing keys with different values exits with
-        /// a failure, but is complete.
+        /// Whether the restore left no key missing. The outcome may still be `.failed`: a restore exits with a failure
+        /// if it kept existing keys whose values differ from the snapshot's.
         var isComplete: Bool {
             let outcomes: [String?] = [AuditRecord.Outcome.ok, .failed].map(\.rawValue)
             return outcomes.contains(event.audit?.outcome)
@@ -63,7 +63,8 @@ enum RestoreReport {
     /// The start events of the restores that no later complete restore has covered, shortest prefix first.
     static func unfinished(in events: [ClusterEvent]) -> [ClusterEvent] { unfinishedStarts(in: events).map(\.event) }
 
-    /// The partitions that a recovery has lost and that no restore has covered yet; empty once the report has expired.
+    /// The partitions whose data a recovery found to be lost, and that no restore has covered yet. Empty once
+    /// `lifetimeMilliseconds` have passed since that recovery.
     static func unrestoredPartitions(_ lost: LostPartitions?, wall: Int) -> [Int] {
         lost.flatMap { wall < $0.wall + lifetimeMilliseconds ? $0.numbers : nil } ?? []
     }

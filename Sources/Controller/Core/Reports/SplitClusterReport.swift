@@ -1,8 +1,7 @@
 import KVDocuments
 import KVProtocols
 
-/// Reports that the cluster has split into two clusters in a recovery, or that a new, empty cluster could be created by
-/// accident.
+/// Reports that a recovery has split the cluster in two, or that a new, empty cluster could be created by accident.
 struct SplitClusterReport {
     let view: ClusterView
     /// The names of the nodes that a recovery has split off from this cluster. See `ForeignProcesses.divergedNames`.
@@ -31,7 +30,8 @@ struct SplitClusterReport {
 
     private var bootstrapNote: String? {
         guard view.clusterMap != nil, view.settings.isNetworked else { return nil }
-        // An application that embeds a node has no configuration file to edit.
+        // Skip the nodes without launch arguments. They are embedded in an application, and have no configuration file
+        // to edit.
         let founder: NodeRecord? = view.state.members.first {
             $0.launch?.mayCreateCluster == true && $0.launch?.arguments != nil
         }
