@@ -101,8 +101,8 @@ package final class ControllerCore {
         let rejection: HeartbeatReply? = try gatekeeper.screen(heartbeat, as: standing, now: now)
         if rejection == nil { standing = .member }
         var reply = rejection ?? replyToMember(heartbeat, now: now)
-        // While there is no map, only the configuration determines which nodes are trusted to exchange the tokens that
-        // `kv recover` may accept.
+        // While there is no map, the configuration alone determines which nodes are trusted to exchange access tokens.
+        // `kv recover` may later accept those tokens.
         if reply.verdict == .welcome, reply.isRelay != true,
             standing.permits(clusterMap == nil ? .reportState : .participate)
         {
@@ -208,8 +208,8 @@ package final class ControllerCore {
     package func acknowledgeAlarm() throws(ControllerError) -> [String] { try massFailures.acknowledgeAlarm(view) }
 
     package func remove(_ name: String, afterStop: Bool = false) throws(ControllerError) {
-        // A node that a recovery has dropped may be running a separate copy of the cluster. Removing that node would
-        // end the contact through which that copy learns about this cluster.
+        // A node that a recovery has dropped may be running a separate copy of the cluster. That copy learns about this
+        // cluster by staying in contact with it, and removing the node would end that contact.
         guard !view.isKnownNonMember(name) || !gatekeeper.foreignProcesses.divergedNames(view).contains(name) else {
             throw ControllerError(
                 .conflict,

@@ -77,6 +77,7 @@ enum ControllerMode: Hashable, Sendable {
     case embedded(node: String)
     /// In the first configured node, to create the cluster. This mode ends when the first map exists.
     case founding
-    /// In any node while the system partition has no leader. A controller in this mode can only recover the cluster.
+    /// While no controller is available, as when the system partition has no leader. This mode only reports the
+    /// cluster's status (`Standby`) or recovers the cluster.
     case standby
 }

@@ -7,9 +7,9 @@ import KVProtocols
 /// If most connected peers send no heartbeats, this node's control port is the likely cause. Times are in milliseconds.
 struct ControlPortMonitor {
     private static let retryInterval = 1_000
-    /// The cooldown after a leadership transfer, as a multiple of `fail_after_ms`. If this node becomes the active
-    /// controller again, it makes no further transfer until the cooldown has ended. If all control ports are blocked,
-    /// the controller therefore tries each port at this interval.
+    /// The cooldown after this node transfers its leadership, as a multiple of `fail_after_ms`. If this node becomes
+    /// the active controller again, it makes no further transfer until the cooldown has ended. If all control ports are
+    /// blocked, each node therefore passes the controller on only once per cooldown.
     private static let cooldownFactor = 20
 
     /// The observations since this node became the active controller.

@@ -23,6 +23,7 @@ package actor EmbeddedController {
     /// Creates the controller for the node `name`. Call `run` to start it.
     /// - Parameters:
     ///   - mayCreateCluster: whether this node creates the cluster if none of the configured nodes belongs to one.
+    ///     `allow_bootstrap` or `kv bootstrap` must also allow that.
     ///   - transferLeadership: makes the node transfer leadership of the system partition to the given replica.
     package init(
         name: String, settings: ControllerSettings, mayCreateCluster: Bool, system: any SystemPartition, logger: Logger,
@@ -82,8 +83,8 @@ package actor EmbeddedController {
     /// - Throws: `.conflict` unless this is the first node of the configuration.
     package func bootstrap() throws(ControllerError) -> BootstrapProgress { try core.bootstrap() }
 
-    /// Handles every heartbeat that reaches this node. If the controller is not active here, the node relays its map or
-    /// creates the cluster.
+    /// Handles every heartbeat that reaches this node. If the controller is not active here, this node replies with its
+    /// own cluster map, or uses the heartbeat to create the cluster.
     /// - Throws: `.notActive` if the sender should try another node, and the errors of `Controller.heartbeat`.
     nonisolated package func heartbeat(_ heartbeat: Heartbeat) async throws(ControllerError) -> HeartbeatReply {
         if !isActive { await standby.recordHeartbeat(heartbeat) }

@@ -83,7 +83,8 @@ package final class EmbeddedCore {
         return takeOver(term)
     }
 
-    /// Whether a controller was running after the last call of `activeCore`. Unlike `activeCore`, this never blocks.
+    /// Whether this node ran the active controller when `role` was last updated. Unlike `activeCore`, this never
+    /// blocks.
     var isLeading: Bool { if case .leading = role { true } else { false } }
 
     /// Whether a node of an existing cluster has recently sent a heartbeat here. See `Heartbeat.hasDetectedCluster`.
@@ -157,8 +158,8 @@ package final class EmbeddedCore {
             system.recordPeerAddress(heartbeat)
         }
         // The founder, the node that creates the cluster, shares the first map with other nodes only after saving it.
-        // Otherwise the founder could crash and forget a map that some nodes already have. The founder would then be
-        // unable to tell the nodes without that map to wait for it.
+        // Otherwise a crash could make the founder forget a map that only some nodes have received, and it could not
+        // tell the remaining nodes to wait for that map.
         let withholdsMap = founding.mayCreateCluster && heartbeat.name != name
         if let reply = MapRelay.reply(to: heartbeat, with: withholdsMap ? nil : seedMap ?? status.map) { return reply }
         guard founding.mayCreateCluster else { throw .notActive }
@@ -172,8 +173,8 @@ package final class EmbeddedCore {
         guard let map = status.map, heartbeat.cluster == map.cluster, let me = map.node(named: name)?.id,
             heartbeat.dropped?.contains(me) == true
         else { return false }
-        // A member that had dropped this node would reject links to this node. If the member is still connected, the
-        // sender may therefore be a copy of that member, and its claim is not trusted.
+        // A node that has dropped this node rejects all links to it. If the node that the heartbeat names is still
+        // connected, the sender may therefore be a copy of that node, and its claim is not trusted.
         if map.isTrustedWitness(heartbeat), !status.connectedPeers.contains(heartbeat.node) {
             system.recordDrop(of: me, by: heartbeat.node)
         } else {
@@ -205,8 +206,8 @@ package final class EmbeddedCore {
     }
 
     private func handle(_ heartbeat: Heartbeat, by core: ControllerCore) throws(ControllerError) -> HeartbeatReply {
-        // A heartbeat with a newer map than the core's should raise an alarm only if no other controller has taken
-        // over, so confirm that first.
+        // A heartbeat with a newer map than the core's makes the core raise an alarm that its state is outdated. A
+        // newer map is normal if another controller has taken over, so rule that out first.
         guard heartbeat.mapEpoch <= core.clusterMap?.epoch ?? 0 || confirmStateIsCurrent() else { throw .notActive }
         var reply = try deliver(heartbeat, to: core)
         // Any verdict other than `.welcome` makes a node stop voting or discard its data, so it must not come from a

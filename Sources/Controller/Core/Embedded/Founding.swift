@@ -68,8 +68,8 @@ struct Founding {
 
     func isReadyToCreate(now: Int) -> Bool { mayCreateCluster && missingNodes.isEmpty && now >= earliestCreationAt }
 
-    /// Whether a node of an existing cluster has recently sent a heartbeat here. This node may be the only one that the
-    /// cluster reaches, so it must then notify the founder.
+    /// Whether a node of an existing cluster has recently sent a heartbeat here. If so, this node must notify the
+    /// founder, because that cluster may be unable to reach any other configured node.
     func hasDetectedCluster(now: Int) -> Bool {
         lastExistingMember.map { now < $0.at + discoveryMilliseconds } ?? false
     }

@@ -56,12 +56,12 @@ struct SharedSettings: Hashable, Sendable, Codable {
         return CRC32C.checksum(Array((numbers.map { String($0) } + nodes + flags).joined(separator: "\n").utf8))
     }
 
-    /// Whether the settings in the configuration file of the heartbeat's sender differ from `self`. The comparison of
-    /// the node lists ignores invited, admitted and removed nodes.
+    /// Whether the settings in the configuration file of the heartbeat's sender differ from `self`. A name that is in
+    /// only one of the two node lists is no difference if that node has been invited, admitted or removed.
     func differs(from report: Heartbeat, _ view: ClusterView) -> Bool {
         guard report.settingsChecksum ?? checksum != checksum else { return false }
-        // A node with a control port sends its full settings within seconds, so a difference in the checksum alone is
-        // not reported for such a node.
+        // The heartbeat carries the full settings only every few seconds, and only from a node with a control port. For
+        // such a node, wait for the full settings instead of reporting a checksum mismatch.
         guard var other = Self.decoded(report) else { return report.settings != nil || report.controlAddress == nil }
         let invited: [String] = (view.state.invitations ?? []).map(\.name)
         let names: Set<String> = Set(nodes).symmetricDifference(other.nodes).subtracting(invited)

@@ -23,8 +23,8 @@ final class SystemPersistence: StatePersistence {
     private static let positionsRecordNumber = 1
     private static let eventRecordNumbers = 2..<2 + Int(EventLog.segmentCount)
     /// The number of entries by which a node's journal position may advance without being saved. Saving the positions
-    /// itself appends three entries to the journals, and a few more when peers persist the positions that they announce
-    /// to each other (their marks). Without a tolerance, an idle cluster would therefore never stop writing.
+    /// itself advances them: it appends three entries to the journals, and a few more when peers store the positions
+    /// that they announce to each other. Without a tolerance, an idle cluster would therefore never stop writing.
     private static let positionTolerance: UInt64 = 8
 
     private(set) var revocationError: ControllerError?
@@ -75,8 +75,8 @@ final class SystemPersistence: StatePersistence {
         } else if zip(state.nodes, savedHead.state.nodes).contains(where: Self.hasAdvanced) {
             try write(state.nodes.map { Position(node: $0.id, durable: $0.durable) }, to: Self.positionsRecordNumber)
         } else {
-            // There is nothing to write, but the state must still be confirmed as current: a request that changed
-            // nothing in a stale state might have changed the current state.
+            // There is nothing to write, but the state must still be confirmed as current: a request that has no effect
+            // on a stale state might have had an effect on the current state.
             return try confirm(in: term)
         }
         self.savedHead = head
@@ -86,8 +86,8 @@ final class SystemPersistence: StatePersistence {
         for segment in log.dirtySegments.sorted() { try save(segment, of: log) }
     }
 
-    /// Stores nothing, and revokes this object: a recovered state seeds a new system partition, and the old partition
-    /// is fenced.
+    /// Called with the result of a recovery. Stores nothing, and revokes this object, because the recovered state
+    /// becomes the `Seed` of a new system partition, and the old partition is fenced.
     func replace(_ state: ControllerState, map: ClusterMap) { revoke() }
 
     @discardableResult
@@ -100,8 +100,8 @@ final class SystemPersistence: StatePersistence {
         try write(log.events(inSegment: segment), to: Self.eventRecordNumbers.lowerBound + Int(segment))
     }
 
-    /// Writes the initial state that the cluster map carries (its `Seed`) as the partition's first content. A seed is
-    /// valid only for the membership that it was published with.
+    /// Writes the initial state that the cluster map carries (its `Seed`) as the partition's first content. The seed is
+    /// valid only if the system partition's epoch in that map is the epoch of `term`.
     private func writeSeed() throws(StorageError) -> Head {
         guard var map = system.status.map, map.system?.epoch == term.epoch, let seed = try Seed(in: map) else {
             throw revoke()

@@ -4,8 +4,8 @@ import KVProtocols
 /// Chooses the nodes that hold the system partition, which stores an embedded controller's state. The partition has
 /// one, three or five replicas, in as many zones as possible.
 ///
-/// A move in progress is never redirected or reverted. Committing such a change would need the old and the new quorum,
-/// and if both are available, the move finishes anyway.
+/// A move in progress is never redirected or reverted. Committing such a change would need a quorum of the previous
+/// members and one of the new members, and if both quorums are available, the move finishes anyway.
 struct SystemPlanner {
     /// The nodes that can run a controller. Only those that are `.up` become new replicas.
     let nodes: [MovePlanner.Node]
@@ -31,8 +31,8 @@ struct SystemPlanner {
     func nextMembership(from current: Membership, leader: Heartbeat.Leading, isHalted: Bool) -> Membership? {
         guard leader.epoch == current.epoch, leader.synced else { return nil }
         if current.isJoint { return current.finishingMove() }
-        // The leader comes first, so that it stays a member if the number of replicas shrinks. Its node runs the active
-        // controller.
+        // The leader's node runs the active controller. List it first, so that it stays a member if the number of
+        // replicas shrinks.
         let isLeader = { (node: NodeID) in node == leader.ballot.node }
         let members = targetMembers(from: current.members.filter(isLeader) + current.members.filter { !isLeader($0) })
         guard !isHalted, !members.isEmpty, Set(members) != Set(current.members),

@@ -27,8 +27,8 @@ struct SystemReport {
     }
 
     /// Whether the system partition is moving to other nodes or is about to grow; see
-    /// `HealthDocument.controllerMoving`. A move lasts until the new replicas have the map that completes it, because
-    /// until then they cannot elect a controller without the previous replicas.
+    /// `HealthDocument.controllerMoving`. A move lasts until the new replicas have received the map that completes the
+    /// move. Without that map, they cannot elect a controller unless the previous replicas take part.
     func isMoving(_ history: HealthHistory) -> Bool {
         guard view.settings.mode != .standby, let map = view.clusterMap, let system = map.system else { return false }
         let epoch: UInt64 = history.epoch(ofSystemIn: map)

@@ -1,8 +1,8 @@
 import KVDocuments
 import KVProtocols
 
-/// Turns audit records into events. It writes no log lines, because the process that performed the action has already
-/// logged it.
+/// Turns audit records into events. It writes no log lines, because the process that performed an audited action has
+/// already logged that action.
 struct AuditEvents {
     let store: StateStore
 

@@ -79,8 +79,8 @@ struct EventLog {
     /// Up to `limit` events with IDs above `after`, oldest first. Without `after`, the newest events.
     func page(after: UInt64?, limit: Int) -> [ClusterEvent] {
         guard let after else { return Array(events.suffix(max(0, limit))) }
-        // This log never issued such an ID. The client saw a log that has since been lost, so every event is new to
-        // that client.
+        // This log has not issued the ID `after`. The client got it from a log that has since been lost, so every event
+        // is new to that client.
         if after >= nextID { return Array(events.prefix(max(0, limit))) }
         return Array(events.drop { $0.id <= after }.prefix(max(0, limit)))
     }

@@ -23,7 +23,8 @@ final class EventRecorder {
         Self.write(event, to: logger)
     }
 
-    /// Adds an audit event. It writes no log line, because the process that performed the action has already logged it.
+    /// Adds an audit event. It writes no log line, because the process that performed the audited action has already
+    /// logged that action.
     func append(_ audit: ClusterEvent.Audit, _ message: String) {
         _ = eventLog.append(.audit, .info, message, node: nil, audit: audit, wall: clock.wall())
     }

@@ -42,7 +42,8 @@ struct Bootstrap {
     mutating func recordContact(now: Int) { firstContactAt = firstContactAt ?? now }
 
     /// Creates the first map once all configured nodes are present. After `bootstrapWaitMilliseconds`, fewer nodes
-    /// suffice if they can hold all replicas of a partition and are a majority of the configured nodes.
+    /// suffice if they can hold all replicas of a partition and are a majority of the configured nodes. In the
+    /// `.founding` mode, all configured nodes are always required.
     func makeFirstMap(_ view: ClusterView, store: StateStore, now: Int) {
         guard view.clusterMap == nil, let firstContactAt, !store.isReadOnly, obstacle(view) == nil else { return }
         let present = view.orderedMembers.filter { view.detector.isLive($0.id) && !$0.isDraining }
@@ -58,8 +59,8 @@ struct Bootstrap {
         let level = min(
             ClusterLevel.newest, present.map { view.heartbeats[$0.id]?.level ?? ClusterLevel.oldest }.min() ?? 0)
         let isolatesZones: Bool = view.settings.isolatesZones && level >= ClusterLevel.zoneIsolation
-        // If all present nodes are in too few zones, such as on one machine, do not create a cluster whose partitions
-        // would have too few replicas.
+        // While configured nodes are missing, keep waiting if the present nodes are in too few zones, such as on one
+        // machine. Zone isolation would leave the partitions with too few replicas.
         guard areAllPresent || !isolatesZones || ZoneIsolation.distinctZoneCount(present.map(\.zone)) >= policy.replicas
         else {
             return

@@ -32,7 +32,8 @@ struct Drains {
             guard let position = map?.nodes.firstIndex(where: { $0.id == node.id }) else { return }
             map?.nodes[position].isDraining = false
         }
-        // The node was reported as safe to stop, so it may have been stopped without the controller noticing yet.
+        // A drained node was reported as safe to stop. It may already have been stopped, although the controller has
+        // not noticed yet.
         if node.isDrained { monitor.expectStop(of: node.id) }
         let replicaCount = monitor.view.replicaCount(node.id)
         let task = store.state.work.first { $0.kind == .drain && $0.node == node.id }

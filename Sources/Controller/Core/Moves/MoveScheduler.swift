@@ -99,8 +99,8 @@ struct MoveScheduler {
     private static func quarantinedReplicas(in map: ClusterMap, _ view: ClusterView) -> [Int: Set<NodeID>] {
         var replicas: [Int: Set<NodeID>] = [:]
         for (node, heartbeat) in view.heartbeats {
-            // A node that is about to discard its whole backend waits until no partition is moving, so start no new
-            // moves for it.
+            // A node that is about to discard its whole backend waits until no partition is moving. For such a node,
+            // list only the partitions that are already moving, so that no new move starts.
             let isDiscarding = heartbeat.conditions?.contains { $0.code == .backendCorrupt } == true
             for partition in heartbeat.corruption?.quarantined ?? []
             where Int(partition.rawValue) < map.partitions.count {
