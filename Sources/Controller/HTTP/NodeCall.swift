@@ -5,7 +5,8 @@ internal import KVHTTP
 internal import NIOCore
 internal import NIOHTTP1
 
-/// A client's request, prepared for forwarding. It can be sent to one node, or to several in turn.
+/// A client's request, prepared for forwarding to a node or to the active controller. It can be sent to one node, or to
+/// several in turn.
 struct NodeCall: Sendable {
     /// The time that is added to the client's timeout to get the call's deadline.
     private static let deadlineMargin = Duration.seconds(2)
@@ -24,8 +25,8 @@ struct NodeCall: Sendable {
     /// The client that made the request. A streamed response counts toward this client's limit on streams.
     let client: EventStreams.Client
     let isStream: Bool
-    /// A check that returns whether the controller has moved since the request was made. It is `nil` unless the request
-    /// is for the controller.
+    /// A check that returns whether the controller's location has changed since the request was made, as it does when
+    /// another node takes over. It is `nil` unless the request is for the controller.
     private(set) var hasControllerMoved: (@Sendable () async -> Bool)?
     /// How long a healthy node may take to process the call, in addition to the usual latency.
     let processingTime: Duration
@@ -62,9 +63,9 @@ struct NodeCall: Sendable {
         return request
     }
 
-    /// Returns whether a body has gets, and whether it has other operations. Returns `nil` if the body cannot be
-    /// parsed, in which case the node rejects it. The body is only scanned, because a parsed document would take many
-    /// times its size in memory.
+    /// Returns whether the body of a batch or transaction has gets, and whether it has other operations. Returns `nil`
+    /// if the body cannot be parsed, in which case the node rejects it. The body is only scanned, because a parsed
+    /// document would take many times its size in memory.
     private static func operationKinds(in body: ByteBuffer) -> (hasGets: Bool, hasOthers: Bool)? {
         var (hasGets, hasOthers) = (false, false)
         func scanOperation(_ json: inout JSONScanner) throws(JSONError) {
@@ -106,8 +107,8 @@ extension NodeCall {
         self.hasControllerMoved = hasControllerMoved
         if let mark {
             headerFields.append(mark.headerField)
-            // Forward the cluster ID, because the controller's address may lead to another cluster. A controller that
-            // is recovering has no ID to compare yet.
+            // Forward the ID of the cluster that the client expects, because the controller's address may lead to
+            // another cluster. A controller that is recovering has no cluster ID to compare it with yet.
             for field in request.headers where field.name.canonicalName == "kv-cluster-id" && !isRecovery {
                 headerFields.append((name: field.name.rawName, value: field.value))
             }

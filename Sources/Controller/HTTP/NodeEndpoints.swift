@@ -6,10 +6,11 @@ internal import KVHTTP
 internal import KVProtocols
 internal import KVSecurity
 
-/// The endpoints for operators' requests about a node (`/nodes/{name}`), and for heartbeats.
+/// The HTTP routes for operators' requests about a node (`/nodes/{name}`), and for heartbeats. This type is unrelated
+/// to `NodeEndpoint`, which is a node's address.
 struct NodeEndpoints {
-    /// The maximum size of a heartbeat, in bytes. The largest heartbeat contains the inventory of a node with 16,384
-    /// partitions (`Holdings`), and that node's cluster map.
+    /// The maximum size of a heartbeat, in bytes. The largest heartbeat comes from a node with 16,384 partitions, and
+    /// contains the list of its replicas (`Holdings`) and its cluster map.
     private static let maximumHeartbeatLength = 16 << 20
 
     let service: any ControllerService

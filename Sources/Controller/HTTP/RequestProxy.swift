@@ -44,7 +44,8 @@ final class RequestProxy: Sendable {
         let nodes = try await candidates(target.node, isStream: policy.isStream)
         let body = try await request.body.collect(upTo: bodyLimit(of: request))
         let call = NodeCall(request, target, body, policy)
-        // Check the memory for the response now, because a write can no longer be rejected once it is forwarded.
+        // Check now that there is memory for the response, because a write can no longer be rejected once it is
+        // forwarded.
         if !call.isRead, call.hasGets, !request.responseLease.hasSpace() { throw Problem.responseMemoryExhausted }
         let response = try await dispatch(call, nodes)
         request.audit?.isForwarded = true
@@ -65,8 +66,9 @@ final class RequestProxy: Sendable {
 
     /// Returns the nodes to try, in order. If the client has named a node, returns only that node.
     private func candidates(_ name: String?, isStream: Bool) async throws -> [NodeEndpoint] {
-        // Key requests must keep working while a controller that runs as a separate process (`relays` is `nil`) is
-        // blocked on its disk. The controller's standby then supplies the list of nodes.
+        // Key requests must keep working while a controller that runs as a separate process is blocked on its disk. The
+        // list of nodes then comes from the standby, which reports the cluster's status in the controller's place.
+        // `relays` is `nil` only for a separate controller.
         let isBlocked: Bool = service.standby?.isControllerStalled == true
         let standbyController: Controller? =
             isBlocked && service.relays == nil ? await service.standby?.controller() : nil
@@ -98,9 +100,10 @@ final class RequestProxy: Sendable {
     /// The progress of one call across the nodes that it is sent to.
     private struct Progress {
         var remainingNodes: ArraySlice<NodeEndpoint>
-        /// The nodes that have received the call and have not responded.
+        /// The nodes to which the call has been sent, and that have not responded.
         var inFlight: [NodeEndpoint] = []
-        /// The latest rejection that may not apply to other nodes. The client receives it if no other node responds.
+        /// The latest rejection that may not apply to other nodes. The client receives it if no other node gives a
+        /// final response.
         var rejection: Response?
         var hasTimedOut = false
     }

@@ -6,7 +6,8 @@ internal import Synchronization
 /// The nodes that have recently been slow to respond to a request. A hung node accepts connections but never responds,
 /// so other nodes are tried first until the controller notices its missing heartbeats.
 final class SlowNodes: Sendable {
-    /// How long a slow node is avoided. By then, the controller has noticed the missing heartbeats of a hung node.
+    /// How long a slow node is avoided. This is long enough for the controller to notice that a hung node sends no
+    /// heartbeats.
     private static let penaltyDuration = TimeAmount.seconds(3)
 
     /// For each slow node, by name, the time until which it is avoided.

@@ -3,8 +3,8 @@ internal import KVHTTP
 internal import KVSystem
 internal import Synchronization
 
-/// Samples the cluster's state for the open HTTP streams that send it to clients (`StateStreams`). The state is sampled
-/// twice a second and encoded once, however many streams there are.
+/// Samples the cluster's state for the HTTP streams of `StateStreams`, which send that state to clients. The state is
+/// sampled twice a second and encoded once, however many streams there are.
 actor StateSampler {
     static let interval = Duration.milliseconds(500)
 

@@ -58,8 +58,8 @@ final class StateStreams: Sendable {
         }
     }
 
-    /// Returns a stream that sends the full state once, and then the state's changes and the events. If nothing has
-    /// changed, the stream sends an empty change every 2 seconds.
+    /// Returns a stream that sends the full state once, and then the state's changes and the cluster events with IDs
+    /// above `start`. If nothing has changed, the stream sends an empty change every 2 seconds.
     private func streamChanges(after start: UInt64?, for client: EventStreams.Client) async throws -> Response {
         let start = try await resolveStartID(start)
         return try streams.stream(for: client) { [self] writer in
@@ -165,7 +165,7 @@ final class StateStreams: Sendable {
         }
     }
 
-    /// Formats one event. `data` is JSON from this project's encoder, which writes no line breaks.
+    /// Formats one server-sent event. `data` is JSON from this project's encoder, which writes no line breaks.
     private static func message(id: UInt64? = nil, event: String, data: [UInt8]) -> ByteBuffer {
         var buffer = ByteBuffer()
         buffer.writeEvent(event, id: id.map { String($0) }, data: data)

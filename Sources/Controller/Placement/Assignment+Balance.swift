@@ -21,7 +21,7 @@ extension Assignment {
 private struct Rebalancer {
     private(set) var memberSets: [[NodeID]]
     private let indexedNodes: IndexedNodes
-    /// For each zone level, the number of zones that a partition can occupy.
+    /// For each level of nested zones, the maximum number of zones over which a partition can be spread.
     private let targetZoneCounts: [Int]
     /// For each node, the number of its replicas.
     private var replicaCounts: [Int]
@@ -33,7 +33,7 @@ private struct Rebalancer {
     private var ledPartitions: [[Int]]
     /// For each node, the partitions in which it is a follower, in ascending order.
     private var followedPartitions: [[Int]]
-    /// `isBlocked[a][b]` is true if node `a` is known to have no replica that node `b` may take.
+    /// `isBlocked[a][b]` is true if no replica can move from node `a` to node `b`, according to an earlier search.
     private var isBlocked: [[Bool]]
 
     init(_ memberSets: [[NodeID]], indexedNodes: IndexedNodes, replicas: Int) {
@@ -131,8 +131,11 @@ private struct Rebalancer {
         while let (partition, old, new) = nextReplicaMove() { replace(old, by: new, in: partition) }
     }
 
-    /// Finds a replica that can move from the most loaded node to the least loaded node. If zones forbid every such
-    /// move, or the least loaded node already has all those partitions, the next pair of nodes is tried.
+    /// Finds a replica that can move from the most loaded node to the least loaded node. If each of its partitions is
+    /// ruled out by zones or is already on the least loaded node, the next pair of nodes is tried.
+    ///
+    /// The sort keys are twice a node's load halfway through the move, as in `improvesBalance`. The donors' keys are
+    /// negated, so that the most loaded donor comes first.
     private mutating func nextReplicaMove() -> (partition: Int, old: Int, new: Int)? {
         let nodes = indexedNodes.nodes
         let donors = indexedNodes.sortedByLoad(nodes.indices.filter { nodes[$0].keepsReplicas }) {

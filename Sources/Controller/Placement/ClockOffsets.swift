@@ -4,7 +4,8 @@ public import KVProtocols
 /// no clock itself: the time is an input.
 ///
 /// A heartbeat carries the time at which it was sent, so a delayed heartbeat makes a clock appear to be behind, and
-/// never ahead. The highest offset of the last few seconds is used, because it comes from the fastest heartbeat.
+/// never ahead. The highest offset of the last few seconds is used, because it comes from the heartbeat with the least
+/// delay.
 public struct ClockOffsets: Sendable {
     /// The length of a measurement window. An offset is used for at least one window, and at most two.
     private static let windowMilliseconds = 2_000

@@ -18,9 +18,9 @@ package struct ClusterHealth: Sendable {
         package var unreachablePeers: Set<NodeID> = []
         /// The nodes whose link to this node keeps breaking. The failure tolerance must not rely on such a link.
         package var unstablePeers: [NodeID] = []
-        /// The partitions that the node leads, and for which it has finished its sync. With a small read quorum, the
-        /// node can remain the leader even though another node, which it cannot reach, has been elected with a higher
-        /// ballot.
+        /// The partitions that the node leads, and for which it has finished its sync (learned the chosen record of
+        /// every key). With a small read quorum, the node can remain the leader even though another node, which it
+        /// cannot reach, has been elected with a higher ballot.
         package var ledPartitions: Set<Int> = []
 
         package init(zone: String = "") { self.zone = zone }
@@ -29,12 +29,12 @@ package struct ClusterHealth: Sendable {
     package struct Partition: Hashable, Sendable {
         /// Whether enough replicas work to elect a leader and to commit its writes.
         package var hasQuorum: Bool
-        /// Whether reads work. Without a quorum, only a leader that already knows every key can serve them. A new
-        /// leader could not determine whether the records that it finds were committed.
+        /// Whether reads work. If `hasQuorum` is `false`, reads need a leader that has finished its sync and still
+        /// reaches a read quorum. A new leader could not determine whether the records that it finds were committed.
         package var servesReads: Bool
         /// Whether values can be stored. Deletes need only `hasQuorum`.
         package var servesWrites: Bool
-        /// The number of working replicas that are not known to lack a record.
+        /// The number of replicas that are up, not stopping, not corrupt, and not known to lack a record.
         package var completeReplicaCount: Int
         /// Whether a replica is down, stopping or corrupt.
         package var lacksReplica: Bool
@@ -191,7 +191,7 @@ package struct ClusterHealth: Sendable {
     /// The reliable voters of a member set, and how many of them may fail.
     private struct Margin {
         let voters: [NodeID]
-        /// The number of voters that must remain.
+        /// The number of voters that must keep working.
         let requiredCount: Int
         let writeQuorum: Int
 
@@ -216,7 +216,7 @@ package struct ClusterHealth: Sendable {
                 guard isIntact(id, in: index), let node = nodes[id], !node.isStopping, !node.isStalled else {
                     return false
                 }
-                // If two nodes have no reliable link, exclude the node that has fewer working links.
+                // If the link between two members is down or unstable, exclude the member that has more such links.
                 return !set.contains { other in
                     guard let peer = nodes[other], peer.isUp,
                         !areLinked(id, other) || node.unstablePeers.contains(other)

@@ -8,9 +8,9 @@ package struct Dispensability: Sendable {
         case wipe
         /// The node has already lost data and rejoins empty. The other replicas must form a read quorum.
         ///
-        /// Only nodes that sent a heartbeat after the given time, at which the loss was noticed, are counted. If
-        /// several machines are restored from backups together, their earlier heartbeats make them look intact, but no
-        /// restored machine may rely on another one.
+        /// Only nodes that have sent a heartbeat after `lossNoticedAt` count towards that quorum. If several machines
+        /// are restored from backups together, their earlier heartbeats make them look intact, but no restored machine
+        /// may rely on another one.
         case rejoin(lossNoticedAt: Int)
         /// The node's replicas move away. Enough other nodes must accept replicas.
         case drain
@@ -18,7 +18,8 @@ package struct Dispensability: Sendable {
         case stop
     }
 
-    /// A reason why the cluster needs the node.
+    /// A reason why the cluster needs the node. A `NodeID` value names the other member that has the problem.
+    /// `partition` is a partition's index, and `partitions` is a number of partitions.
     package enum Obstacle: Hashable, Sendable {
         case moving(partition: Int)
         case tooFewReplicas(partition: Int)

@@ -7,7 +7,7 @@ public struct DrainForecast {
     public private(set) var receivedReplicaCounts: [NodeID: Int] = [:]
     /// How many replicas would leave the node.
     public private(set) var movedReplicaCount = 0
-    /// The replicas that would stay on the node for lack of space elsewhere.
+    /// The partitions whose replica would stay on the node, and the other nodes that lack the space to take it.
     package private(set) var shortage = SpaceShortage()
 
     /// Computes the forecast in rounds of planning, usually two or three. Each round is O(partitions × nodes).

@@ -36,7 +36,7 @@ public struct FailureDetector: Sendable {
         /// The node has been down for so long that its replicas are rebuilt on other nodes.
         case lost
 
-        /// Whether the node counts towards quorums.
+        /// Whether the node counts towards quorums, which it does while it is up or suspect.
         public var isLive: Bool { self == .up || self == .suspect }
     }
 
@@ -50,7 +50,8 @@ public struct FailureDetector: Sendable {
         public var isFailing: Bool
     }
 
-    /// A change that `step` or `recordHeartbeat` detected.
+    /// A change that `step` or `recordHeartbeat` detected. Durations are in milliseconds. `isFailing` is `true` if the
+    /// node itself reported that it cannot make writes durable.
     public enum Change: Hashable, Sendable {
         case failed(NodeID, silentFor: Int, isFailing: Bool)
         case needsReplacement(NodeID)

@@ -2,17 +2,18 @@
 /// leaves a gap (a time without a known leader), because it takes an election, and nodes report the result one
 /// heartbeat later. This type reads no clock: the time is an input.
 ///
-/// Each partition has a running total of its time without a leader. While the partition has a leader, the total shrinks
-/// by a quarter of the elapsed time. A partition that has a leader only briefly therefore counts as faulty, but a
-/// partition that moves several times in a row does not.
+/// Each partition has a running total of its time without a leader, and counts as faulty once the total reaches
+/// `toleranceMilliseconds`. While the partition has a leader, the total shrinks by a quarter of the elapsed time. A
+/// partition that keeps losing its leader soon after each election therefore counts as faulty, but a partition that has
+/// several planned changes in a row does not.
 public struct LeadershipGaps: Sendable {
     private static let decayDivisor = 4
     /// The maximum elapsed time that one call of `step` counts, in milliseconds. A longer time between two calls means
     /// that the controller's own process was paused.
     private static let maximumStepMilliseconds = 1_000
 
-    /// The time without a leader, in milliseconds, from which a gap counts as a fault. It is longer than any planned
-    /// change.
+    /// A partition counts as faulty once its running total of time without a leader reaches this many milliseconds.
+    /// This is longer than any planned change takes.
     public let toleranceMilliseconds: Int
     private var gaps: [Gap] = []
     private var lastStepAt: Int?

@@ -1,9 +1,10 @@
 public import KVProtocols
 
-/// Detects that at least half of the nodes have failed together. A network partition or a power failure is then more
-/// likely than so many broken machines, and moving replicas would needlessly overload the remaining nodes.
+/// Detects that at least half of the nodes have failed together. A network split or a power failure is then more likely
+/// than so many broken machines, and moving replicas would needlessly overload the remaining nodes.
 ///
-/// The alarm stays raised until fewer than half of the nodes are still down, or an operator acknowledges the alarm.
+/// The alarm stays raised until those of `failedNodes` that are still down are fewer than half of all nodes, or an
+/// operator acknowledges the alarm.
 public struct LossAlarm: Sendable {
     /// A node that is down and still holds replicas.
     public struct FailedNode: Hashable, Sendable {

@@ -38,8 +38,8 @@ public struct MovePlanner: Sendable {
     public struct LeaderStatus: Hashable, Sendable {
         public var epoch: UInt64
         public var isSynced: Bool
-        /// The partition's leader, which copies the data during a move. If `nil`, the move does not count against any
-        /// node's limit for sending.
+        /// The partition's leader, which copies the data during a move. If `nil`, the move does not count against
+        /// `maximumMovesPerNode` for any sending node.
         public var node: NodeID?
         /// Members that are not known to have every record.
         public var lagging: [NodeID]
@@ -100,15 +100,15 @@ public struct MovePlanner: Sendable {
         public enum Kind: Hashable, Sendable {
             case start(Reason)
             /// The move completes. The leader has reported that a write quorum of the members has every record, and
-            /// that every new member that is up has them too.
+            /// that every new member that is up also has every record.
             case finish
-            /// The move gets different members: another node replaces a new member that has failed, or a move that a
-            /// recovery started drops a new member that lacks disk space.
+            /// The move gets different members. Either another node replaces a new member that has failed, or a new
+            /// member that lacks disk space is dropped from a move that was started by a recovery.
             case retarget
             /// The move is reverted, because all previous members are up again, or a new member has run out of space.
             case revert
-            /// A corrupt replica leaves the partition. The step that finishes this move adds its node again, with an
-            /// empty replica.
+            /// A move starts that removes a corrupt replica from the partition. The step that finishes this move adds
+            /// the same node again, with an empty replica.
             case evict
         }
 
@@ -122,8 +122,9 @@ public struct MovePlanner: Sendable {
     /// The maximum number of concurrent moves in which one node receives a replica. The same limit applies to sending.
     public let maximumMovesPerNode: Int
     /// The number of partitions that should move but have not started, as of the last call of `plan`. They wait because
-    /// of the concurrency limits, too few live members, or an alarm. Moves that only even out the nodes' shares are not
-    /// counted while the cluster is not stable or an alarm is active.
+    /// of the concurrency limits, too few live members, or an alarm (`Input.isHalted`). Moves that only even out the
+    /// nodes' shares are not counted during an alarm, or while the cluster is not stable, for example because a member
+    /// is down.
     public var waitingCount: Int { waitingRepairs + waitingRebalances }
     /// The repairs and drains that wait for disk space, as of the last call of `plan`. `waitingCount` does not include
     /// them.

@@ -68,6 +68,9 @@ struct IndexedNodes {
 
     /// Whether `left` replicas on node `one` are a smaller load than `right` replicas on node `other`, relative to the
     /// nodes' weights.
+    ///
+    /// To compare loads halfway through a move, as Webster's apportionment method does, callers pass doubled counts:
+    /// `2 * count + 1` for a node that gains a replica, and `2 * count - 1` for a node that loses one.
     func isLighterLoad(_ left: Int, of one: Int, than right: Int, of other: Int) -> Bool {
         left * nodes[other].weight < right * nodes[one].weight
     }
@@ -87,7 +90,8 @@ struct IndexedNodes {
         isLighterLoad(2 * counts[new] + 1, of: new, than: 2 * counts[old] - 1, of: old)
     }
 
-    /// Whether zone isolation forbids adding the node to `members`. The member `leaving` is ignored.
+    /// Whether zone isolation forbids adding the node to `members`, because one of them is in the node's zone. The
+    /// member `leaving` is ignored.
     func isExcluded(_ node: Int, by members: [Int], without leaving: Int? = nil) -> Bool {
         nodes[node].isZoneIsolated && members.contains { $0 != leaving && zones.areSame(node, $0) }
     }

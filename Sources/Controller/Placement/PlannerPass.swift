@@ -106,8 +106,9 @@ struct PlannerPass {
         let rebuild = rebuild(of: partition)
         if !input.isHalted, let next = rebuild.membershipKeepingIntactReplica() {
             if isSafe(next, for: partition) { return addStep(partition, next, .evict) }
-            // Zone isolation forbids keeping the intact replica, because its replacement is in the same zone. Revert
-            // the move, so that the corrupt replica can be evicted from the previous member set.
+            // Zone isolation forbids keeping the intact replica that this move drops, because the member that replaces
+            // it is in the same zone. Revert the move, so that the corrupt replica can be evicted from the previous
+            // member set.
             if !isolation.allows(next.members, after: membership), let reverted = membership.moving(to: previous),
                 !reverted.isJoint, hasQuorum(reverted)
             {
@@ -144,7 +145,8 @@ struct PlannerPass {
     /// Whether the move must wait for a new member that is up and still receiving data. The move could finish with a
     /// quorum that excludes this member, but it waits for two reasons: a leaving member is useful until its replacement
     /// is complete, and the copying should count towards the concurrency limits. The move does not wait for a member
-    /// that has no disk space left, or whose heartbeats do not reach the controller.
+    /// that has no disk space left, or whose heartbeats do not reach the controller: the planner's input does not list
+    /// such a node as `up`.
     private func isStillCopying(_ membership: Membership, _ leader: MovePlanner.LeaderStatus, corrupt: Set<NodeID>)
         -> Bool
     {
@@ -246,8 +248,8 @@ struct PlannerPass {
         return waiting
     }
 
-    /// Starts rebalancing moves, but only while the cluster is stable: all nodes are up, and every partition has a
-    /// leader in its newest membership.
+    /// Starts rebalancing moves, but only while the cluster is stable: all members are live, and every partition has a
+    /// leader that reports the partition's current epoch.
     /// - Returns: how many partitions must wait, which is 0 if the cluster is not stable. Returns `nil` if the maximum
     ///   number of moves is already in progress, so that the balance was not examined.
     mutating func rebalance() -> Int? {
