@@ -2,14 +2,14 @@ package import KVProtocols
 internal import KVSystem
 internal import Synchronization
 
-/// An address book: the addresses at which a node looks for the controller, as `host:port`. The addresses are only
-/// hints: a process that is not the active controller rejects the request.
+/// The addresses at which a node looks for the controller, as `host:port`. The addresses are only hints: a process that
+/// is not the active controller rejects the request.
 package final class ControllerDirectory: Sendable {
     /// How long requests wait for a new controller. It is long enough for an election after the controller's node has
     /// hung.
     static let takeoverTimeout = Duration.seconds(4)
-    /// The maximum number of additional addresses that one search tries, which limits the search in a large cluster.
-    /// Once any node has found the controller, its redirects pass the address on to the other nodes.
+    /// The maximum number of addresses that one search tries in addition to the likely ones, which limits the search in
+    /// a large cluster. Once any node has found the controller, its redirects pass the address on to the other nodes.
     private static let sampleSize = 8
     /// How long the controller must be missing before a search includes the configured nodes that are not in the map.
     /// Such a node may have been removed from the cluster, in which case it must not take over as the controller in an
@@ -23,8 +23,8 @@ package final class ControllerDirectory: Sendable {
         /// The address of the system partition's new leader, or of the process that last replied to this node's
         /// heartbeat, whichever this node learned later.
         var latestAddress: String?
-        /// The address of the last node that joined by invitation and has sent a heartbeat here. Such a node is not in
-        /// the configuration, so a wiped node has no other way to learn its address.
+        /// The address of the node that most recently sent a heartbeat here, among those that joined by invitation.
+        /// Such a node is not in the configuration, so this node has no other way to learn the address after a wipe.
         var joinedNodeAddress: String?
         var nodeWithMap: (address: String, at: ContinuousClock.Instant)?
         /// The unverified nodes that claim to run the controller: for each name, the start date of its newest
@@ -97,8 +97,8 @@ package final class ControllerDirectory: Sendable {
         return likely.union(others.subtracting(deferred).shuffled().prefix(Self.sampleSize))
     }
 
-    /// The addresses of the configured nodes that are not in the map, as long as they must not be tried. See
-    /// `unlistedNodeDelay`.
+    /// The addresses that a search must not try yet: those of the configured nodes that are not in the map. Empty once
+    /// `unlistedNodeDelay` has passed.
     private func deferredAddresses(of map: ClusterMap?, at now: ContinuousClock.Instant) -> Set<String> {
         guard let map, state.locked({ now < $0.lastContactAt + heartbeatInterval + Self.unlistedNodeDelay }) else {
             return []
@@ -131,8 +131,8 @@ package final class ControllerDirectory: Sendable {
         }
     }
 
-    /// Records the heartbeat's sender while this node has no map. This node then takes its map and its tokens from the
-    /// address that it learns here.
+    /// If this node has no map and the heartbeat's sender has one, records the sender. The address of a trusted sender
+    /// is where this node later gets its map and its tokens.
     /// - Returns: whether the sender is an unverified node that claims to run the controller, and this is its first
     ///   such claim.
     func recordSender(of heartbeat: Heartbeat, as standing: Standing) -> Bool {

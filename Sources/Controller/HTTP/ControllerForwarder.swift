@@ -36,7 +36,7 @@ struct ControllerForwarder: Sendable {
                 do {
                     return closingStream(try await localEndpoint(request), onLeaving: location)
                 } catch let error as ControllerError where error.code == .notActive {
-                    // Nothing was changed, so the next controller gets the request.
+                    // This process is no longer the controller and changed nothing, so try the next controller.
                 }
             }
             if case .relay(let origin) = mark, case .at = location, request.method == .get, service.expectsController,
@@ -78,8 +78,8 @@ struct ControllerForwarder: Sendable {
         }
     }
 
-    /// Wraps a local stream so that it closes when the controller moves. Its client then reconnects to the new
-    /// controller.
+    /// If the response is a stream, makes it close when the controller's location is no longer `location`. Its client
+    /// then reconnects to the new controller.
     private func closingStream(_ response: Response, onLeaving location: ControllerLocation) -> Response {
         guard response.body.contentLength == nil else { return response }
         let body = response.body.map { part in
@@ -104,7 +104,7 @@ struct ControllerForwarder: Sendable {
                 let response = try await send(
                     makeCall(request, location, mark), to: address,
                     until: Self.isStatusRequest(request) ? deadline : nil)
-                // A former controller that is shutting down rejects requests without applying them.
+                // A 503 from a former controller means that it is shutting down and did not apply the request.
                 if response?.status == .serviceUnavailable, await service.location() != location { return nil }
                 return response?.status == .misdirectedRequest ? nil : response
             }
@@ -118,7 +118,8 @@ struct ControllerForwarder: Sendable {
         statusPaths.contains(String(request.path))
     }
 
-    /// Sends a read through a few peers, and returns the first response from a controller.
+    /// Asks a few peers in turn to forward a read to the controller, and returns the first response from a controller.
+    /// Skips the peer at `location`.
     private func relay(_ request: RequestContext, from location: ControllerLocation) async throws -> Response? {
         // A request for a recovery plan is not relayed: the plan would treat this node as failed, and concurrent plans
         // block each other.

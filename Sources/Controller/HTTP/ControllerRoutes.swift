@@ -7,7 +7,8 @@ internal import KVProtocols
 internal import KVSecurity
 
 extension Routes {
-    /// The routes of a controller: its own, and those that it forwards to nodes.
+    /// The routes of a controller: its own, and those that it forwards to nodes. Routes with the label `"state"` are
+    /// forwarded to the active controller if it runs in another process.
     init(_ service: any ControllerService, _ proxy: RequestProxy, _ streams: StateStreams) {
         let operatorAccess = RequiredAccess.read(otherMethods: .admin)
         func forwardedRoute(

@@ -21,7 +21,7 @@ package protocol ControllerService: Sendable {
     /// Allows this process to create the cluster even if `allow_bootstrap` is false. Call it only while there is no
     /// cluster ID.
     func bootstrap() async throws -> BootstrapProgress
-    /// Lets this node, while it has no map, join the cluster that the node `name` reports (`kv bootstrap --from`).
+    /// Lets this node, while it has no map, trust the node `name` and join that node's cluster (`kv bootstrap --from`).
     /// Returns `false` if the previous call named the same node.
     func rejoin(through name: String) throws -> Bool
 
@@ -58,7 +58,8 @@ package protocol ControllerService: Sendable {
     func tokenLedger() async throws -> TokenLedger
     /// Merges the backup into the cluster's tokens.
     func restoreTokens(_ backup: TokenLedger) async throws -> TokensDocument
-    /// Merges a process's token report into the cluster's tokens. Returns the merged ledger if the process lacks it.
+    /// Merges a process's token report into the cluster's tokens. Returns the merged ledger, unless that process
+    /// already has it.
     func exchangeTokens(_ report: TokenReport) async throws -> TokenLedger?
     /// Revokes the tokens with this name, and adds `token` if there is one.
     func replaceToken(_ name: String, with token: TokenLedger.Token?) async throws -> TokensDocument
@@ -74,8 +75,8 @@ package protocol ControllerService: Sendable {
     /// Transfers leadership away from the node, so that it can be stopped.
     /// - Returns: `false` if the transfer has already started.
     func transferLeadership(from name: String) async throws -> Bool
-    /// Confirms that the replicas of the nodes that failed together are to be rebuilt. Returns the names of those
-    /// nodes.
+    /// Acknowledges the mass failure alarm, which allows the replicas of the failed nodes to be rebuilt. Returns the
+    /// names of those nodes.
     func acknowledgeAlarm() async throws -> [String]
     func policy() async throws -> PolicyDocument
     func plan(for policy: ReplicationPolicy) async throws -> PolicyPlanDocument

@@ -120,7 +120,7 @@ package struct EmbeddedService: ControllerService {
         return state
     }
 
-    /// The state to report while the node has no cluster map yet, or its separate controller is down.
+    /// The state to report while the node has no cluster map yet, or the cluster's separate controller is down.
     private func emptyState(_ founding: FoundingStatus) -> StateDocument {
         let (map, claimants): (ClusterMap?, [String]) = (directory.status.map, directory.claimants)
         let awaitedNames: String =
@@ -231,8 +231,8 @@ package struct EmbeddedService: ControllerService {
         // embedded controller, although the separate one may merely be down.
         guard !directory.usesSeparateController else { throw ControllerError(.notActive, Self.noControllerMessage) }
         let document: RecoveryDocument = try await controller.recover(request)
-        // A wiped node must be able to join the cluster that it has recovered, or it could later create a second
-        // cluster.
+        // If this node was wiped, it must be able to join the cluster that it has just recovered. Otherwise it could
+        // later create a second cluster.
         if document.done, directory.status.map == nil, let name = request.included.first { _ = directory.trust(name) }
         return document
     }

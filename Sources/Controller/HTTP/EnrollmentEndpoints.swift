@@ -94,6 +94,8 @@ struct EnrollmentEndpoints {
     /// Builds the response to a token change. A client that has revoked its own token cannot query whether the change
     /// has reached the nodes, so in that case the response is delayed until the nodes have the change. The wait is
     /// limited, because the response must arrive within the client's timeout even if a node is down.
+    /// - Parameter name: the name of a token that the change has revoked, although another token may still have that
+    ///   name.
     private func respond(_ change: TokensDocument, isReplacing name: String? = nil, to request: RequestContext)
         async throws -> Response
     {
@@ -111,7 +113,7 @@ struct EnrollmentEndpoints {
         return try JSON.response(document)
     }
 
-    /// Throws if the cluster does not use tokens. Only then does a request have the grant `.everything`.
+    /// Throws if the cluster does not use tokens. A request has the grant `.everything` only in such a cluster.
     private func requireSecurity(_ request: RequestContext) throws(Problem) {
         guard request.grant == .everything else { return }
         throw Problem(

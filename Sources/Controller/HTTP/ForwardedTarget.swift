@@ -9,8 +9,8 @@ struct ForwardedTarget {
     let timeout: Duration
     /// Whether the query has a `stream` parameter.
     private(set) var requestsStream: Bool = false
-    /// The path and query, without `node`. A local read keeps that parameter, so that the receiver can check that it is
-    /// the intended node.
+    /// The path and query, without the `node` parameter. A read with `consistency=local` keeps that parameter, so that
+    /// the receiver can check that it is the intended node.
     let uri: String
 
     /// Parses the request's query.

@@ -4,11 +4,11 @@ internal import KVHTTP
 /// How a request for the controller has reached this process, as stated in its `x-kv-forwarded` header. Releases before
 /// 0.5.0 treat every value as `direct`.
 enum ForwardingMark: Equatable {
-    /// The sending node assumes that this process is the controller. Any other process responds with 421.
+    /// The sending node assumes that the receiver is the controller. If it is not, the receiver responds with 421.
     case direct
     /// The named node cannot reach the controller, and requests that the receiver forward the request once.
     case relay(String)
-    /// Like `direct`, on behalf of the named node.
+    /// Like `direct`, but sent by a peer on behalf of the named node, which cannot reach the controller.
     case relayed(String)
 
     private static let headerName: String = "x-kv-forwarded"

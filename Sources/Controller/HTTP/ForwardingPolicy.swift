@@ -7,8 +7,8 @@ struct ForwardingPolicy: Sendable {
     /// The timeout for the entire request, on routes where the client's timeout applies to each operation separately.
     /// If `nil`, the request's deadline is derived from the client's timeout.
     private(set) var totalTimeout: Duration?
-    /// Whether the request is a scan. A healthy node may spend a fifth of the client's timeout on a scan, so it is
-    /// given that much more time before it counts as slow.
+    /// Whether the request is a scan. A healthy node may spend a fifth of the client's timeout on a scan, so the node
+    /// gets that much extra time before it counts as slow.
     private(set) var isScan = false
 
     static let standard = ForwardingPolicy()

@@ -5,13 +5,13 @@ import Logging
 /// that are searching for a controller. It computes the status with a read-only `ControllerCore`, makes no decisions,
 /// stores nothing and needs no timer. Times are in milliseconds.
 struct Standby {
-    /// How long the controller must be missing before heartbeats start the standby's core. A shorter absence is an
-    /// ordinary election.
+    /// How long the controller must be missing before a heartbeat makes the standby create its `ControllerCore`. A
+    /// shorter absence is an ordinary election.
     private static let startDelay: Int = 1_000
     /// An upper bound on the interval at which a node without a controller searches for one.
     private static let maximumSearchInterval: Int = 5_000
-    /// The interval of the simulated ticks. It is shorter than the gap that the failure detector interprets as a pause
-    /// of its own process.
+    /// The interval of the ticks with which the core catches up with the clock. It is short enough that the failure
+    /// detector does not conclude that its own process was paused.
     private static let tickInterval: Int = 500
     /// Discards all output, because a standby's events are not part of the cluster's history.
     private static let noOpLogger = Logger(label: "kv.standby") { _ in SwiftLogNoOpLogHandler() }
@@ -56,8 +56,9 @@ struct Standby {
         _ = try? core.heartbeat(heartbeat)
     }
 
-    /// A read-only core, advanced to the current time; `nil` without a map, and in a node whose cluster has a separate
-    /// controller.
+    /// Returns a read-only core, advanced to the current time.
+    /// - Returns: `nil` if there is no map, or if this process cannot run the cluster's controller: it is a node and
+    ///   the controller is separate, or it is a separate controller and the controller is now embedded.
     mutating func core(for status: SystemStatus) throws(StorageError) -> ControllerCore? {
         guard let map = status.map, (map.system != nil) == (hostNodeName != nil) else { return nil }
         let now: Int = clock.monotonic()
@@ -95,7 +96,8 @@ struct Standby {
         -> StandbyContext
     {
         // The maximum time between two heartbeats from a node that is searching for a controller. A search takes up to
-        // 2 s, and tries only eight of the nodes that do not replicate the controller's state.
+        // 2 s. Of the nodes that do not replicate the controller's state, each search tries only eight, so it may take
+        // several searches to reach this node.
         let maximumHeartbeatGap: Int = (2_000 + 2 * settings.heartbeatMilliseconds) * (1 + map.nodes.count / 8)
         let hostID: NodeID? = hostNodeName.flatMap { map.node(named: $0)?.id }
         let runningNodes: Set<NodeID> = Set(

@@ -20,8 +20,9 @@ struct StandbyReport {
         return view.state.members.map(\.id).filter { view.detector.isLive($0) && view.heartbeats[$0] == nil }
     }
 
-    /// Whether enough replicas of the controller's state are running, so that the operator must fix their disks or
-    /// links rather than bring nodes back. Always `true` for a separate controller.
+    /// Whether enough replicas of the controller's state are running, and either a controller is elected or one of
+    /// those replicas is unresponsive. The operator must then fix disks or links rather than bring nodes back. Always
+    /// `true` for a separate controller.
     var hasEnoughRunningReplicas: Bool {
         guard let system = view.clusterMap?.system else { return true }
         let live: [NodeID] = system.everyone.filter {

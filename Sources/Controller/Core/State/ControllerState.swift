@@ -30,9 +30,10 @@ struct ControllerState: Hashable, Sendable, Codable {
     var acknowledged: [NodeID] = []
     /// The policy that an operator set with `kv policy`; `nil` if the configuration file's policy applies.
     var policy: ReplicationPolicy?
-    /// The configured policy at the time of `kv policy`, so that a later edit of the file is detected.
+    /// The configuration file's policy at the time when `kv policy` overrode it. It is kept to detect a later edit of
+    /// the file.
     var overriddenPolicy: ReplicationPolicy?
-    /// The partitions whose data was lost in a recovery, until a restore covers them.
+    /// The partitions whose data was lost in a recovery and has not been restored yet.
     var lost: LostPartitions?
 
     /// The record with this name, even if the node was removed.
@@ -73,7 +74,7 @@ extension ControllerState {
     }
 }
 
-/// The partitions that had no complete replica left in a recovery. They stay listed until a restore covers them.
+/// The partitions that had no complete replica left in a recovery. Each stays listed until it is restored.
 struct LostPartitions: Hashable, Sendable, Codable {
     let numbers: [Int]
     /// The time of the last such recovery, in milliseconds since 1970.
@@ -98,7 +99,7 @@ struct NodeRecord: Hashable, Sendable, Codable {
     var isDrained = false
     /// Whether the node is to be removed once it has no replicas.
     var isRemoving = false
-    /// `true` if the removal waits until the node has stopped, so that the node serves its clients until then.
+    /// `true` if the node is removed only after it has stopped, so that it serves its clients for as long as it runs.
     var isRemovalDeferred: Bool?
     var isRemoved = false
     /// The ID of the invitation with which the node joined.
@@ -121,8 +122,8 @@ struct NodeRecord: Hashable, Sendable, Codable {
     struct Renewal: Hashable, Sendable, Codable {
         /// The previous incarnation, which the original directory also has.
         var incarnation: UInt64
-        /// The recovery's fence epoch. Only the restored copy has stored it, which distinguishes the copy from the
-        /// original directory.
+        /// The recovery's fence epoch. The restored copy has stored this epoch and the original directory has not,
+        /// which tells the two apart.
         var fence: UInt64
     }
 
