@@ -25,7 +25,8 @@ struct MoveTask: Hashable, Sendable, Codable {
     /// The number of partitions that the node held when the task started. For rebalancing, the number of partitions
     /// that have started to move.
     var partitions: Int
-    /// The number of keys that completed moves have copied, as far as leaders have reported them.
+    /// The number of keys that completed moves have copied, as far as leaders have reported them. `bytes` is the
+    /// corresponding number of bytes.
     var keys: UInt64 = 0
     var bytes: UInt64 = 0
     /// The time of the next progress report, by this process's monotonic clock.
@@ -67,7 +68,8 @@ struct MoveSpeed {
     struct Entry: Hashable {
         var epoch: UInt64
         var ballot: Ballot
-        /// The number of keys copied at the first report.
+        /// The number of keys that had been copied at the first report, which arrived at `firstAt`. The speed is
+        /// measured from this baseline.
         var firstKeys: UInt64
         var firstAt: Int
         var latest: Heartbeat.Progress

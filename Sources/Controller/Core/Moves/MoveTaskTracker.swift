@@ -84,7 +84,8 @@ final class MoveTaskTracker {
     private func recordCopiedData(_ partition: Int, under membership: Membership, leader: NodeID?) {
         let hasNewMember = membership.members.contains { membership.previous?.contains($0) == false }
         let reported = speed.removeEntry(PartitionID(UInt16(partition)), epoch: membership.epoch)
-        // A move that completes between two heartbeats is counted with the size of the leader's average partition.
+        // A move that completes between two heartbeats has no progress report. Assume that it copied as much as the
+        // leader's average partition holds.
         guard let progress = reported ?? (hasNewMember ? leader.flatMap(averagePartitionSize) : nil) else { return }
         // A rebalancing task matches every move, so it counts only the moves that belong to no other task.
         let matchingTasks = store.state.work.indices.filter { store.state.work[$0].includes(membership) }
@@ -166,8 +167,8 @@ final class MoveTaskTracker {
 
     func endRebalance(_ map: ClusterMap, now: Int, isPlannerIdle: () -> Bool) {
         guard let index = taskIndex(.rebalance), !map.partitions.contains(where: \.isJoint) else { return }
-        // The planner is also idle between two rounds of moves, but then some leader has not yet adopted the changes of
-        // the last round.
+        // An idle planner does not prove that the rebalancing is over, because the planner is also idle between two
+        // rounds of moves. Between rounds, however, some leader has not yet adopted its partition's latest membership.
         let leaders = monitor.view.leaders()
         guard map.partitions.indices.allSatisfy({ leaders[$0]?.epoch == map.partitions[$0].epoch }),
             isPlannerIdle()

@@ -11,7 +11,7 @@ struct SpaceEstimator {
         let epoch: UInt64
         /// The bytes that each new member had available at its first report during the move.
         var available: [NodeID: UInt64] = [:]
-        /// Since when a new member has reported that it has no space left.
+        /// The time since which a new member has been reporting that it has no space left; `nil` if none reports that.
         var exhaustedAt: Int?
         var outOfSpaceNodes: Set<NodeID>?
     }
@@ -45,7 +45,8 @@ struct SpaceEstimator {
         moves = moves.filter { partitions[$0.key].epoch == $0.value.epoch }
         for index in partitions.indices where partitions[index].isJoint {
             var move: Move = moves[index] ?? Move(epoch: partitions[index].epoch)
-            // After a restart or a recovery, the controller has the move in its map before it has the nodes' reports.
+            // Fill in missing values on every call. After a restart or a recovery, the move is in the map before the
+            // nodes' first reports arrive.
             for node in partitions[index].addedMembers where move.available[node] == nil {
                 move.available[node] = view.heartbeats[node]?.bytesForMoves
             }
@@ -70,7 +71,7 @@ struct SpaceEstimator {
             let factor: Double = sizeFactors[index] ?? 1
             let bytesPerMove: Double =
                 Double(move.available[node] ?? 0) / Double(moves.values.count { $0.available[node] != nil })
-            // Another process may have used the space, so the estimate is capped: no partition is larger than all the
+            // Another program may have filled the disk, so the estimate is capped: no partition is larger than all the
             // data of a node that holds it.
             let maximumFactor: Int = partitions[index].previous?.map(view.replicaCount).max() ?? 1
             sizeFactors[index] = max(
@@ -78,8 +79,8 @@ struct SpaceEstimator {
         }
     }
 
-    /// The available space of the nodes and the estimated sizes of the partitions. O(nodes) while every node could hold
-    /// all data, and otherwise O(partitions).
+    /// The available space of the nodes and the estimated sizes of the partitions. O(nodes) if every node has enough
+    /// space for all of the cluster's data, and otherwise O(partitions).
     func budget(_ view: ClusterView) -> SpaceBudget {
         let total: Double =
             view.heartbeats.values.reduce(0) { $0 + Double($1.bytesOnDisk) } * (sizeFactors.values.max() ?? 1)

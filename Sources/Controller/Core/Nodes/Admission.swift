@@ -4,18 +4,23 @@ import KVProtocols
 /// Decides whether the process behind a heartbeat is a member, may become one, or is rejected.
 struct Admission {
     enum Decision: Equatable {
-        /// The process is the member with that name.
+        /// The process is the cluster's registered node of that name.
         case member
-        /// The node has accepted the identity that it was offered.
+        /// The process has accepted the node ID that it was offered.
         case offerAccepted(NodeID)
         /// The process must take a new node ID, for the given reason.
         case needsNewID(String)
         case rejected(String)
-        /// The controller has just started, and other nodes may have data that this node lacks. The node must not vote
-        /// until the controller knows whether they do.
+        /// The process's data directory was replaced or rolled back, and too few other nodes have sent a heartbeat to
+        /// show that the cluster can do without the lost data. The process must not vote while the controller waits for
+        /// them.
         case awaitingOtherNodes
-        /// The process may be a copy of a node that is still running. If the process's data is outdated, the process
-        /// must not vote until the controller has decided whether it is a copy.
+        /// The process may run on a copy of the data directory of a node that is still running, so the decision is
+        /// deferred.
+        /// - Parameters:
+        ///   - isOutdated: whether the process's data directory is not the node's latest. If so, the process must not
+        ///     vote until the controller has decided.
+        ///   - suspendsLinks: whether the process must suspend its links to its peers until the controller has decided.
         case postponed(isOutdated: Bool, suspendsLinks: Bool)
         /// The process runs on a copy of the data directory of a member that is still running.
         case copy
@@ -84,8 +89,8 @@ struct Admission {
         guard !name.isEmpty, name.utf8.count <= 255, !heartbeat.address.isEmpty else {
             return "A node needs a name of 1 to 255 bytes and an address."
         }
-        // If the cluster was recovered through a node that had joined with `kv node --join`, the stored settings may
-        // list only that node.
+        // The stored settings may omit nodes of the cluster: after a recovery through a node that had joined with
+        // `kv node --join`, they may list only that node. The next two conditions admit the omitted nodes.
         let isEmbeddedMember = view.clusterMap?.system != nil && view.state.node(named: name)?.isRemoved == false
         let wasConfigured: Bool = view.clusterMap?.droppedNode(named: name)?.launch?.isJoined == false
         // `Invitations` checks the names of nodes with a ticket.
@@ -108,8 +113,8 @@ struct Admission {
         if let level = view.clusterMap?.level, heartbeat.level ?? ClusterLevel.oldest < level {
             return "\(name) runs an older release than the cluster. Install the release that the other nodes run."
         }
-        // Only new nodes need a zone. Rejecting members would make their partitions unavailable as soon as the setting
-        // is turned on.
+        // Require a zone only of new nodes. Rejecting existing nodes would make their partitions unavailable as soon as
+        // `isolate_zones` is turned on.
         if view.settings.isolatesZones, heartbeat.zone.isEmpty, view.state.node(named: name)?.isRemoved != false {
             return "\(name) has no zone, which cluster.isolate_zones requires. Set its zone to the name of its machine."
         }
@@ -211,8 +216,9 @@ struct Admission {
                 .notReady, "Another process recently sent a heartbeat as \(record.name). Retry shortly.")
         }
         if isOutdated { _ = recordMismatch(heartbeat, now: view.now) }
-        // Suspend the process's peer links only if the process that is accepted under this name has sent a heartbeat.
-        // Otherwise this controller may have been elected over the very links that it would suspend.
+        // Suspend the sender's peer links only if the process that is accepted under this name has sent a heartbeat.
+        // Without such a heartbeat, the sender may have helped to elect this controller, over the very links that would
+        // be suspended.
         let isSuspect: Bool = (isOutdated || heartbeat.address != record.address) && view.heartbeats[record.id] != nil
         return .postponed(isOutdated: isOutdated, suspendsLinks: isSuspect)
     }

@@ -50,7 +50,8 @@ struct BackendChanges {
     mutating func recordHeartbeat(_ heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
         guard let change = heartbeat.backendChange else { return }
         let previous = reportedChanges.updateValue(change, forKey: heartbeat.node)
-        // After a rollback, a controller of cluster level 5 could not read these kinds of event.
+        // Log only changes, and only above cluster level 5. At that level the cluster can still be downgraded to a
+        // release whose controller cannot read these kinds of event.
         guard previous?.id != change.id || previous?.state != change.state,
             view.clusterMap?.level ?? ClusterLevel.oldest > ClusterLevel.oldest
         else { return }

@@ -1,5 +1,5 @@
-/// The names of the nodes whose heartbeats have recently made an unverified claim, for example that a recovery has
-/// dropped the heartbeat's recipient from the cluster.
+/// The names of the nodes that have recently made an unverified claim in a heartbeat, for example the claim that a
+/// recovery has dropped the heartbeat's recipient from the cluster.
 struct Claimants {
     private static let maximumCount = 8
     /// How long a name is kept, in milliseconds. It spans a few missed heartbeats.

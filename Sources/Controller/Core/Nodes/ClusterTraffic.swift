@@ -1,13 +1,14 @@
 import KVDocuments
 import KVProtocols
 
-/// The traffic history of all members since this process started.
+/// The traffic history of all nodes since this controller process started.
 struct ClusterTraffic {
     private var history: [NodeID: TrafficHistory] = [:]
 
     mutating func record(_ heartbeat: Heartbeat, hasJustStarted: Bool, now: Int) {
-        // A node's first totals are often in a heartbeat that failed, or that only obtained the node's ID. Without this
-        // zero baseline, the requests up to the node's second report would be missing.
+        // Start from a baseline of zero. The heartbeat with a node's first traffic totals is often not recorded,
+        // because it failed or only obtained the node's ID. Without the baseline, the requests up to the node's second
+        // report would be missing.
         if hasJustStarted {
             history[heartbeat.node, default: TrafficHistory()].add(Traffic(), boot: heartbeat.boot, now: now)
         }

@@ -19,8 +19,8 @@ struct DuplicateDetector {
     private struct Rival {
         let process: (incarnation: UInt64, boot: UInt64, address: String)
         let firstSeenAt: Int
-        /// `firstSentAt` is when the rival sent its first heartbeat, and `ownerSentAt` is when the owner sent a later
-        /// heartbeat. Each is measured by the sender's clock.
+        /// `firstSentAt` is when the rival sent its first heartbeat. `ownerSentAt` is when the owner was first seen to
+        /// send a heartbeat after that. Each time is by the wall clock of that heartbeat's sender.
         var firstSentAt: UInt64?
         var ownerSentAt: UInt64?
     }
@@ -44,8 +44,9 @@ struct DuplicateDetector {
         if heartbeat.boot > record.boot {
             return owner?.isStopping != true && (hasNewAddress || isOutdated || isUnconfirmed)
         }
-        // A restarted process is unconfirmed until a controller accepts it or a peer reaches it. It never becomes
-        // unconfirmed again, so an unconfirmed sender cannot be an owner that is already confirmed.
+        // A restarted process is unconfirmed until a controller accepts it or a peer reaches it. A confirmed process
+        // never becomes unconfirmed again. If the owner is confirmed, an unconfirmed sender is therefore a different
+        // process.
         return heartbeat.boot < record.boot || hasNewAddress || isUnconfirmed && owner?.isUnconfirmed != true
     }
 
@@ -72,8 +73,8 @@ struct DuplicateDetector {
             lastHeartbeatAt > rival.firstSeenAt
         else { return .undecided }
 
-        // The order of arrival does not prove a copy, because an exited process's heartbeat can arrive after its
-        // successor's.
+        // Compare the times at which the heartbeats were sent, in the order rival, owner, rival. Their order of arrival
+        // does not prove a copy, because an exited process's heartbeat can arrive after its successor's.
         if rival.ownerSentAt == nil, let first = rival.firstSentAt, let sent = owner.wallMilliseconds, sent > first {
             rival.ownerSentAt = sent
         }

@@ -21,8 +21,9 @@ final class Gatekeeper {
 
     private var recoveryNeed: RecoveryNeed? { recovery.need(monitor.view) }
 
-    /// Decides whether the heartbeat's sender is a member.
-    /// - Returns: the final reply, or `nil` if the sender is a member that may receive the map.
+    /// Decides whether the heartbeat's sender is accepted as a node of the cluster.
+    /// - Returns: the reply to send without processing the heartbeat any further, or `nil` if the sender is accepted
+    ///   and may receive the map.
     func screen(_ heartbeat: Heartbeat, as standing: Standing, now: Int) throws(ControllerError) -> HeartbeatReply? {
         guard standing.permits(.requestAdmission) else {
             return HeartbeatReply(
@@ -101,8 +102,9 @@ final class Gatekeeper {
 
     /// Rejects a node that a recovery has split off from this cluster. A new ID would make the sender discard writes
     /// that may exist nowhere else, so an operator must choose which side to keep.
-    /// - Throws: if the sender has completed a recovery of its own, because a rejection must not stop the recovered
-    ///   cluster.
+    /// - Throws: `.conflict` if the sender has taken part in a recovery that dropped a node of this cluster. The sender
+    ///   gets an error instead of a rejection, because a rejection could stop the cluster that the sender's recovery
+    ///   produced.
     private func reject(diverged heartbeat: Heartbeat, _ map: ClusterMap, now: Int) throws(ControllerError)
         -> HeartbeatReply
     {
@@ -156,7 +158,8 @@ final class Gatekeeper {
     }
 
     /// The reply to a heartbeat while the controller needs a recovery, and therefore must not make decisions from its
-    /// stored state. The node continues unchanged.
+    /// stored state. The reply leaves the node as it is: an earlier rejection is repeated, and an accepted node gets no
+    /// map.
     private func replyWhileRecoveryIsNeeded(_ heartbeat: Heartbeat, _ need: RecoveryNeed, now: Int)
         throws(ControllerError)
         -> HeartbeatReply
@@ -178,11 +181,12 @@ final class Gatekeeper {
         return HeartbeatReply(verdict: .welcome, cluster: store.state.cluster, node: heartbeat.node)
     }
 
-    /// The reply to a node whose data directory was restored from a copy, and that has not yet taken its new
-    /// incarnation from the map; `nil` for any other node.
+    /// The reply to a sender that still has a node's old incarnation, after the node's data directory was restored from
+    /// a copy and a recovery assigned it a new incarnation; `nil` for any other sender.
     ///
-    /// A process that still runs on the original directory has the same old incarnation. It is rejected, because only
-    /// the restored copy has stored the fence epoch of the recovery that assigned the new incarnation.
+    /// The restored node receives the map, from which it takes its new incarnation. A process that still runs on the
+    /// original directory has the same old incarnation, but is rejected. The recovery's fence epoch tells the two
+    /// apart, because only the restored copy has stored it.
     private func restoredNodeReply(to heartbeat: Heartbeat) -> HeartbeatReply? {
         guard let record = store.state.node(named: heartbeat.name), let renewal = record.renewal,
             heartbeat.node == record.id,

@@ -13,7 +13,8 @@ struct Invitation: Hashable, Sendable, Codable {
     /// Whether the node may replace a member that joined with `--join` and is now down.
     var isReplacing: Bool?
 
-    /// The withdrawn form of this invitation, which earlier releases read as expired.
+    /// A withdrawn copy of this invitation. Withdrawal is stored as an expiry time of 0, so earlier releases treat the
+    /// invitation as expired.
     var withdrawn: Invitation { Invitation(name: name, id: id, expires: 0, isConfigured: isConfigured) }
     var isWithdrawn: Bool { expires == 0 }
 }
@@ -26,12 +27,13 @@ package enum InvitationKind: Sendable {
     case replacing
 }
 
-/// Decides which names may join in addition to those in the configuration file.
+/// Decides which names may join in addition to those in the configuration file. A node that joins with `--join`
+/// presents a *ticket*, which holds the IDs of the cluster and of the node's invitation.
 struct Invitations {
     private static let maximumActiveCount = 256
-    /// The maximum number of withdrawn and expired invitations to keep. They are kept because their certificates stay
-    /// valid. The certificate of a forgotten invitation is `Standing.unknown`, so an operator may have to exclude its
-    /// node from a recovery.
+    /// The maximum number of withdrawn and expired invitations to keep. Their certificates stay valid, so they are kept
+    /// to give the holders `Standing.barred`. Once an invitation is deleted, its holder has `Standing.unknown` instead,
+    /// and an operator may have to exclude that node from a recovery.
     private static let maximumInactiveCount = 1_000
 
     let store: StateStore
@@ -133,8 +135,8 @@ struct Invitations {
             + "join with that invitation and an empty data directory, or use kv scale."
     }
 
-    /// Whether the heartbeat's sender starts from a configuration file, and has an unexpired invitation for such a
-    /// node.
+    /// Whether the heartbeat's sender has no ticket, and its name has an unexpired invitation of the kind
+    /// `InvitationKind.configured`.
     func hasConfiguredInvitation(_ heartbeat: Heartbeat) -> Bool {
         heartbeat.ticket == nil
             && invitations.contains {

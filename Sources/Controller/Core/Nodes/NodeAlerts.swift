@@ -19,8 +19,8 @@ struct NodeAlerts {
             ClusterEvent.Metrics(partitions: Int(clamping: count)))
     }
 
-    /// Raises an alarm for a degraded node. The alarm is raised again only after the node has been healthy for a while,
-    /// because a nearly full disk alternates between full and not full.
+    /// Raises and clears the alarm for a degraded node. A nearly full disk alternates between full and not full, so the
+    /// alarm is cleared only after the node has not been degraded for a while.
     mutating func updateDegradationAlarm(_ heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
         let (node, name) = (heartbeat.node, heartbeat.name)
         if view.isDegraded(node) {

@@ -23,8 +23,9 @@ struct NodeRegistry {
         let old = store.state.node(named: heartbeat.name)
         var record = NodeRecord(heartbeat, id: id)
         if let old {
-            // Do not list the heartbeat's incarnation in `retired`, the data directories that must not rejoin. A
-            // removed node that stores no data rejoins with the same data directory.
+            // `retired` lists the incarnations (data directories) that must not rejoin. Keep the heartbeat's own
+            // incarnation out of that list, because a removed node that stores no data rejoins with the same data
+            // directory.
             record.retired = old.retired.filter { $0 != heartbeat.incarnation }
             if old.incarnation != record.incarnation { record.retired.append(old.incarnation) }
             record.retired.removeFirst(max(0, record.retired.count - NodeRecord.maximumRetiredIncarnations))
@@ -32,8 +33,8 @@ struct NodeRegistry {
             record.isRemoving = old.isRemoving && !old.isRemoved
             record.isRemovalDeferred = record.isRemoving ? old.isRemovalDeferred : nil
         }
-        // Keep the certificate date only if the invitation is the same, because a new invitation also replaces the
-        // node's certificate.
+        // Keep `certifiedSince` only if the invitation is the same, because a new invitation also replaces the node's
+        // certificate.
         if let old, !old.isRemoved, old.invitation == record.invitation {
             record.certifiedSince = old.certifiedSince
         } else if store.clusterMap?.level ?? 0 >= ClusterLevel.certificateDates {
@@ -97,7 +98,8 @@ struct NodeRegistry {
         } else if new != old {
             store.updateAndSaveLater { $0.nodes[index] = new }
         }
-        // A process that already leads partitions may have run for a long time while the controller was down.
+        // A higher boot counter alone does not mean that the process has just started. If it already leads partitions,
+        // it may have run for a long time while the controller was down.
         monitor.recordHeartbeat(heartbeat, hasJustStarted: new.boot > old.boot && heartbeat.leading.isEmpty, now: now)
     }
 }

@@ -8,7 +8,8 @@ struct QuarantineTally {
     private var loggedCount: UInt64 = 0
     private var nextEventAt = Int.min
 
-    /// Takes the node's current quarantine counter, and marks the new quarantines as logged.
+    /// Marks the quarantines since the last event as logged, if the next event is due. `count` is the node's total
+    /// number of quarantines since it started.
     /// - Returns: the number of quarantines to log now; `nil` if there are no new ones, or if the last event was too
     ///   recent.
     mutating func takeUnlogged(count: UInt64, boot: UInt64, now: Int) -> UInt64? {

@@ -2,11 +2,12 @@ import KVPlacement
 import KVProtocols
 
 /// Decides whether a node that has started during a rolling restart may report ready to an orchestrator, which then
-/// stops the next node. In this file, "this node" is the node that has started.
+/// stops another node. In this file, "this node" is the node that has started, and "the next node" is the node that the
+/// orchestrator stops next.
 ///
 /// The check does not require a healthy cluster. If the whole cluster restarts and one node stays down, some node must
-/// become ready, or clients could reach no node at all. A node that is down is itself not ready, so it matters here
-/// only if the next node depends on it.
+/// become ready, or clients could reach no node at all. The orchestrator already sees that a node that is down is not
+/// ready. Such a node therefore matters here only if the next node's partitions depend on it.
 struct RolloutCheck {
     private typealias Candidate = (id: NodeID, name: String)
 
@@ -40,8 +41,9 @@ struct RolloutCheck {
                 return view.detector.status(of: id)?.condition == .up && !view.isUnresponsive(id)
             })
         self.workingNodes = workingNodes
-        // If every node waited for all other nodes, none would be ready while one node is missing. The first node to
-        // become ready therefore does not wait for the other nodes.
+        // With `Rollout.anyNode`, every other node may be stopped next. If every node waited for all the others, none
+        // would be ready while one is missing. A node therefore waits only if another node is already ready, which
+        // shows in a heartbeat without a `rollout` query.
         let mayStopAnyNode: Bool =
             name == Rollout.anyNode && workingNodes.contains { $0 != node && view.heartbeats[$0]?.rollout == nil }
         candidates = view.state.members.reduce(into: [:]) { candidates, member in
@@ -61,8 +63,8 @@ struct RolloutCheck {
         }
         let members: Set<NodeID> = Set(view.state.members.map(\.id))
         if let system = map.system {
-            // A replica of the system partition under a former node ID cannot be attributed to a node, because its name
-            // is not recorded. Wait for any such replica to be rebuilt, which takes seconds.
+            // The controller does not record the names of former node IDs in the system partition, so it cannot tell
+            // which node had a replica under such an ID. Wait for any such replica to be rebuilt, which takes seconds.
             guard system.everyone.allSatisfy(members.contains) else {
                 return "the controller's state is being re-replicated"
             }
@@ -104,7 +106,7 @@ struct RolloutCheck {
             return "the replica of partition \(index) on \(view.name(of: corrupt)) is quarantined"
         }
         guard let leader else { return "partition \(index) has no leader" }
-        // A move can take hours, and its old replicas keep their votes until it ends.
+        // Do not wait for a move, which can take hours. The previous replicas keep their votes until the move ends.
         guard !partition.isJoint else { return nil }
         guard leader.isSynced else { return "the replicas of partition \(index) are still synchronizing" }
         return requiredReplicas.first(where: leader.laggingMembers.contains).map {

@@ -6,9 +6,9 @@ import Logging
 /// controller), distributes the result, and tracks which processes have applied it.
 struct TokenDistributor {
     private let store: StateStore
-    /// The ledger merged from the processes' reports. It is available while the controller's state is lost or
-    /// read-only, so that `kv recover` accepts the current tokens, and it is saved once the state is writable again.
-    /// Merging is monotonic, so the ledger may be sent before it is saved.
+    /// The ledger merged from the processes' reports. It stays available even if the controller's state is lost or
+    /// read-only, so that the current tokens still authorize `kv recover`. It is saved once the state is writable
+    /// again. Merging is monotonic, so the ledger may be sent before it is saved.
     private var collectedLedger: TokenLedger?
     /// The token report of the controller process itself, if the controller is separate.
     private var controllerReport: TokenReport?
@@ -115,7 +115,8 @@ struct TokenDistributor {
         "The token list has reached its limit of \(TokenLedger.maximumEncodedBytes >> 10) KiB. Revoke unused tokens"
 
     private func laggingProcessNames(_ view: ClusterView) -> [String] {
-        // If no process has sent a report, security has been disabled since the ledger was saved.
+        // A saved ledger for which no process has sent a report is left over from before security was disabled. No
+        // process lags in that case.
         guard collectedLedger != nil, let digest = ledger?.digest else { return [] }
         func lags(_ report: TokenReport?) -> Bool { report?.digest != digest || report?.saved != true }
         return view.state.members.filter { lags(view.heartbeats[$0.id]?.tokens) }.map(\.name).sorted()

@@ -43,7 +43,8 @@ struct TrafficHistory {
     mutating func add(_ traffic: Traffic, boot: UInt64, now: Int) {
         disk = traffic.disk
         let step = Self.scales[0].step
-        // A second sample within one step would be overwritten, so its requests are counted in the next step's sample.
+        // Skip a second report within one step, because each step holds only one sample. The totals are cumulative, so
+        // the skipped requests are counted in the next step's sample.
         if let lastReport, lastReport.boot == boot, lastReport.at / step == now / step { return }
         defer { lastReport = (traffic, boot, now) }
         guard let lastReport, lastReport.boot == boot, now > lastReport.at,
@@ -90,7 +91,8 @@ struct TrafficHistory {
         ]
     }
 
-    /// The upper bound of the histogram bucket that contains the p99 of the new operations; NaN if there are none.
+    /// The p99 latency of the operations between two cumulative latency histograms, as the upper bound of the latency
+    /// bucket that contains it; NaN if there were no operations.
     private static func p99Milliseconds(_ old: [UInt64], _ new: [UInt64]) -> Float {
         let counts = zip(old, new).map { $1 - $0 }
         let total = counts.reduce(0, +)
