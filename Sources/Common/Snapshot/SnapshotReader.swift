@@ -8,7 +8,7 @@ public struct SnapshotReader {
     private let input: FrameReader
     private var frameNumber: UInt64 = 1
     private var totals = SnapshotEnd()
-    /// The summary at the snapshot's end; `nil` until it has been reached and verified.
+    /// The snapshot's trailer, which holds the totals of its records; `nil` until it has been reached and verified.
     public private(set) var end: SnapshotEnd?
 
     /// Reads the snapshot's header.

@@ -34,7 +34,7 @@ public struct SnapshotWriter {
         totals.addToTotals(key, record)
     }
 
-    /// Writes the remaining records and the end frame, and returns the summary.
+    /// Writes the remaining records and the trailer, and returns the totals that the trailer holds.
     /// - Throws: the errors of `write`.
     public mutating func finish() throws -> SnapshotEnd {
         try flush()

@@ -26,7 +26,8 @@ package struct DirectoryTree {
         }
     }
 
-    /// Traverses the tree in post-order: a directory is visited after its entries.
+    /// Traverses the tree in post-order: a directory is visited after its entries. `visit` receives each path and the
+    /// result of `lstat` for it.
     private static func walk(_ path: String, _ visit: (String, stat) throws(StorageError) -> Void) throws(StorageError)
     {
         var status = stat()

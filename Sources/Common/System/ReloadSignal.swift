@@ -8,8 +8,8 @@ package enum ReloadSignal {
     /// The number of signals received. It stays 0 unless `install` was called.
     package static var count: Int { receivedCount.load(ordering: .relaxed) }
 
-    /// Installs a handler that counts the signal instead of exiting. Keeps any handler that the application has
-    /// installed.
+    /// Installs a handler that counts the signal instead of exiting. Does nothing if the application has already
+    /// installed a handler.
     package static func install() {
         var action = sigaction()
         sigaction(SIGHUP, nil, &action)

@@ -78,7 +78,7 @@ package struct SpawnedProcess {
         posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO)
         posix_spawn_file_actions_adddup2(&actions, output, STDERR_FILENO)
         posix_spawnattr_setpgroup(&attributes, 0)
-        // The child must not inherit signals that this process blocks or ignores.
+        // Reset the child's signal handling, so that it does not block or ignore the signals that this process does.
         var noSignals = sigset_t()
         var allSignals = sigset_t()
         sigemptyset(&noSignals)

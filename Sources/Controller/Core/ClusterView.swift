@@ -13,6 +13,8 @@ struct LeaderReport: Hashable, Sendable {
 }
 
 /// A read-only snapshot of the controller's stored state and the nodes' liveness. Creating one is O(1).
+///
+/// Unless a partition is mentioned, "member" here means a node that belongs to the cluster.
 struct ClusterView {
     let settings: ControllerSettings
     /// The current time, in monotonic milliseconds.
@@ -50,8 +52,9 @@ struct ClusterView {
         state.node(named: name) == nil && (settings.nodes.contains(name) || clusterMap?.droppedNode(named: name) != nil)
     }
 
-    /// Whether the node was added with `kv node --join`, as opposed to being listed in the configuration. The launch
-    /// information takes precedence over the settings, because the stored settings may have come from such a node.
+    /// Whether the node was added with `kv node --join`, as opposed to being listed in the configuration. `node.launch`
+    /// takes precedence over `settings.nodes`, because the stored settings may have come from an invited node during a
+    /// recovery, and then list only that node.
     func joinedByInvitation(_ node: NodeInfo) -> Bool {
         node.launch?.isJoined ?? !(settings.nodes.isEmpty || settings.nodes.contains(node.name))
     }
@@ -72,8 +75,9 @@ struct ClusterView {
         return map
     }
 
-    /// Whether all nodes of a zone count as one node when replicas are placed. This requires
-    /// `ClusterLevel.zoneIsolation`, because below that level a controller that ignores the setting could take over.
+    /// Whether all nodes of a zone count as one node when replicas are placed. The setting takes effect only once the
+    /// cluster has reached `ClusterLevel.zoneIsolation`, because below that level a controller that ignores the setting
+    /// could take over.
     var isolatesZones: Bool { settings.isolatesZones && clusterMap?.level ?? 0 >= ClusterLevel.zoneIsolation }
 
     /// How many replicas of one partition these nodes can hold.
@@ -106,9 +110,9 @@ struct ClusterView {
         return leaders
     }
 
-    /// Whether the heartbeat comes from a node whose data belongs to another cluster. A node without a map has no data,
-    /// so it does not count, unless it runs a binary of cluster level 5 (which reports no level): such a binary would
-    /// delete its data.
+    /// Whether the heartbeat comes from a node whose data belongs to another cluster. A node without a map does not
+    /// count, because it has no data. The exception is a binary of cluster level 5, which reports no level. It counts
+    /// even without a map, because it would delete any data that it has if it were given a new identity.
     func isFromAnotherCluster(_ heartbeat: Heartbeat) -> Bool {
         heartbeat.cluster != 0 && heartbeat.cluster != state.cluster
             && (heartbeat.mapEpoch > 0 || heartbeat.level == nil)
@@ -140,7 +144,8 @@ struct ClusterView {
         heartbeats[node]?.corruption?.quarantined.contains(PartitionID(UInt16(partition))) == true
     }
 
-    /// Whether the node is live but cannot contribute to any write quorum.
+    /// Whether the node cannot contribute to any write quorum although it still reports to the controller: its disk is
+    /// stalled, its event loop is blocked, or it is isolated from its peers.
     func isUnresponsive(_ node: NodeID) -> Bool {
         conditions(of: node).contains { [.diskStalled, .eventLoopBlocked, .isolated].contains($0.code) }
     }

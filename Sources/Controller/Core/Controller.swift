@@ -58,9 +58,9 @@ public actor Controller {
     /// Whether `retire` has succeeded on this data directory.
     package var isRetired: Bool { core.isRetired }
 
-    /// Permanently transfers the state to the nodes, which then elect an embedded controller. The change is durable on
-    /// return, but this process must keep running until a node has received the new map. Repeating the call is
-    /// harmless.
+    /// Permanently transfers this separate controller's state to the nodes, which then elect an embedded controller.
+    /// The change is durable on return, but this process must keep running until a node has received the new map.
+    /// Repeating the call is harmless.
     /// - Throws: `ControllerError`: `.conflict` during an upgrade, or if a node is down or has no control address.
     package func retire() throws(ControllerError) { try core.retire() }
 
@@ -103,8 +103,8 @@ public actor Controller {
     /// A newly assigned identity is provisional. It takes effect once the node has sent a heartbeat with that identity,
     /// so a delayed request from a process that has exited changes nothing. Blocks on the backend when an identity or
     /// an address is new, and when a move has finished.
-    /// - Throws: `ControllerError`: `.notReady` while it is unclear which of two processes is the node, or
-    ///   `.unavailable`. The node then continues as if the controller were down, and retries.
+    /// - Throws: `ControllerError`: `.notReady` while two processes claim to be the same node and it is unclear which
+    ///   one is, or `.unavailable`. After either error, the node continues as if the controller were down, and retries.
     public func heartbeat(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
         try core.heartbeat(heartbeat)
     }
@@ -163,13 +163,16 @@ public actor Controller {
     public func finishUpgrade() throws(ControllerError) { try core.finishUpgrade() }
 
     /// Transfers leadership away from the node, so that it can be stopped without failing requests. The node leads no
-    /// partition until it restarts or ten minutes have passed. Repeating the call after the transfer also makes the
-    /// node's clients switch to other nodes, unless the node runs a release that does so automatically.
+    /// partition until it restarts or ten minutes have passed.
+    ///
+    /// A node of an old release closes its clients' connections at shutdown, even during a request. Repeating the call
+    /// after the transfer makes the clients of such a node switch to other nodes first.
     /// - Throws: `ControllerError`: `.unknownNode`, `.conflict` if some partitions would be unavailable without the
     ///   node, `.notReady`.
     public func handOver(_ name: String) throws(ControllerError) { try core.transferLeadership(name) }
 
-    /// The same operation as `handOver`, whose name and signature are released API, but with a result.
+    /// Like `handOver`, but returns a result. It is a separate method because the signature of `handOver` is released
+    /// API.
     /// - Returns: `false` if the node was already transferring its leadership.
     package func transferLeadership(from name: String) throws(ControllerError) -> Bool {
         try core.transferLeadership(name)
@@ -191,8 +194,8 @@ public actor Controller {
     /// Recovers the cluster: collects the state of all nodes and, unless the request is a dry run, reconstructs from it
     /// a cluster map that is newer than any node's.
     ///
-    /// This takes a few heartbeats, and a few more seconds if nodes do not respond. An interrupted recovery has only
-    /// fenced the nodes, and can be repeated.
+    /// This takes a few heartbeats, and a few more seconds if nodes do not respond. An interrupted recovery can be
+    /// repeated. It has only fenced the nodes, that is, made them reject the maps from before that recovery.
     /// - Throws: `ControllerError`: `.conflict` if no recovery is needed, a node runs an old release, or data may be
     ///   lost and the operator has not accepted the loss; `.unknownNode`; `.unavailable`.
     package func recover(_ request: RecoveryRequest) async throws(ControllerError) -> RecoveryDocument {
@@ -245,6 +248,7 @@ public actor Controller {
     }
 
     /// Synchronizes the access tokens of the controller's own process with the cluster's, as heartbeats do for nodes.
+    /// - Returns: the cluster's merged ledger of tokens, or `nil` if the process needs no update.
     package func exchangeTokens(_ report: TokenReport) -> TokenLedger? { core.exchangeTokens(report) }
 
     // MARK: Documents

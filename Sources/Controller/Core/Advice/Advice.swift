@@ -2,7 +2,8 @@ package import KVDocuments
 import KVProtocols
 
 /// Builds the steps (instructions for the operator, with commands) that `kv status`, `kv recover` and the console
-/// recommend in an incident. All such steps are defined here; other messages only refer to them.
+/// recommend in an incident. All such steps are defined here; other messages only refer to them. Each step is an
+/// `AdviceDocument`: a precondition, the nodes that the precondition is about, a text and commands.
 ///
 /// A step that brings a node back never creates a cluster, and never lets a dropped node (one that a recovery continued
 /// without) serve its old data. The tests in Tests/System/Operator generate incidents, and repair them by following
@@ -16,18 +17,20 @@ package struct Advice {
     let view: ClusterView
     /// The map that the steps refer to. During a recovery, `view` does not have this map yet.
     let map: ClusterMap
-    /// The members that are known to be running.
+    /// The nodes of the cluster that are known to be running.
     let runningNodes: [NodeID]
 
     // MARK: Nodes
 
-    /// The steps to restart a member that is down. They are the same whether or not the member still has its data.
+    /// The steps to restart a node that is down. They work whether or not the node still has its data, unless it was
+    /// added with `kv node --join`. Such a node needs `reinviteStep` if it has lost its data.
     func restartSteps(_ node: NodeInfo) -> [AdviceDocument] {
         let (name, launch): (String, NodeLaunch?) = (node.name, node.launch)
         let startInstruction: String =
             launch != nil && launch?.arguments == nil ? "start its program" : "start it as usual"
-        // While the cluster has no controller, a wiped node counts as down even if its network works. A later step
-        // covers such a node, so this step excludes it.
+        // In standby mode (while no controller is active), a running node that was wiped counts as down even if its
+        // network works. Repairing the network would not help it, so the text says "runs with its data". A later step
+        // covers such a node.
         let runningCondition: String = view.settings.mode == .standby ? "runs with its data" : "runs"
         guard !view.joinedByInvitation(node) else {
             let text =
@@ -35,7 +38,8 @@ package struct Advice {
             return [AdviceDocument(when: .hasDirectory, [name], text, startCommands(node))]
         }
         // Only the first configured node creates a cluster, but it does so as soon as the other configured nodes send
-        // heartbeats. Restarting any of them without its data could therefore help to create a cluster.
+        // heartbeats. Restarting any configured node without its data could therefore help to create a cluster. This
+        // applies only with an embedded controller, which is when the map has a system partition.
         let mayHelpCreateCluster: Bool =
             map.system != nil
             && (launch?.mayCreateCluster != false || map.nodes.contains(where: view.joinedByInvitation))
@@ -51,7 +55,7 @@ package struct Advice {
         ]
     }
 
-    /// The step for a member that was added with `kv node --join` and has lost its data directory.
+    /// The step for a node that was added with `kv node --join` and has lost its data directory.
     func reinviteStep(_ node: NodeInfo) -> AdviceDocument {
         AdviceDocument(
             when: .lostDirectory, [node.name], "If \(node.name) has lost its data directory, invite it again",
@@ -142,7 +146,7 @@ package struct Advice {
     }
 
     /// The step for nodes that a recovery has dropped. Their cluster continues on other nodes, including `witness`, the
-    /// member that reported the recovery to them.
+    /// node that reported the recovery to them.
     func followWitnessStep(_ witness: NodeInfo) -> AdviceDocument {
         let commands: [Command] = (witness.controlAddress.map { [$0] } ?? []).map {
             Self.statusCommand(at: $0, view.settings)
@@ -153,8 +157,8 @@ package struct Advice {
             commands)
     }
 
-    /// The step for a cluster that has split into two continuations after a recovery. The operator keeps either this
-    /// one or the one on the nodes in `names`.
+    /// The step for a cluster that has split after a recovery into two continuations, which run independently of each
+    /// other. The operator keeps either the continuation that `map` describes or the one on the nodes in `names`.
     func chooseContinuationStep(over names: [String]) -> AdviceDocument {
         AdviceDocument(
             when: .keepOtherBranch, names,
@@ -206,8 +210,11 @@ package struct Advice {
         return [new, existing]
     }
 
-    /// The step for a wiped node that is contacted only by the node `name`. That other node was added with
-    /// `kv node --join`, and the operator has to confirm that it is a member.
+    /// The step for a wiped node that is contacted only by a node that was added with `kv node --join`. The operator
+    /// has to confirm that the contacting node belongs to the cluster.
+    /// - Parameters:
+    ///   - name: the name of the contacting node.
+    ///   - address: the control address of the wiped node.
     package static func trustMemberStep(_ name: String, at address: String, _ settings: ControllerSettings)
         -> AdviceDocument
     {

@@ -69,7 +69,7 @@ package struct PlanAdvice {
 
     /// The steps after the recovery.
     func stepsAfterRecovery(_ advice: Advice) -> [AdviceDocument] {
-        // A node that is running without data rejoins automatically.
+        // Skip the nodes that are running without data (`empty`), because they rejoin automatically.
         let unresponsiveNames: [String] = plan.nodes.filter { $0.state == .silent && $0.empty != true }.map(\.name)
         let kept: [NodeInfo] = advice.map.nodes.filter { unresponsiveNames.contains($0.name) }
         let dropped: [NodeInfo] = unresponsiveNames.compactMap(advice.map.droppedNode)

@@ -14,8 +14,8 @@ struct StatusAdvice {
     let admission: Admission
     /// The nodes whose simultaneous failure has paused re-replication.
     let alarmedNodes: [String]
-    /// The nodes that have run separately from this controller since a recovery, as a second continuation of the
-    /// cluster. See `ForeignProcesses.divergedNames`.
+    /// The nodes that have run separately from this controller since a recovery, so that the cluster has split in two.
+    /// See `ForeignProcesses.divergedNames`.
     let divergedNodes: [String]
 
     func steps() -> [AdviceDocument] {
@@ -25,15 +25,16 @@ struct StatusAdvice {
         if !view.droppedMembers.isEmpty { return stepsForDroppedMembers(advice) }
         let down: [NodeRecord] = view.orderedMembers.filter { !view.detector.isLive($0.id) && !$0.isRemoving }
         let dropped: [NodeInfo] = Array((map.dropped ?? []).prefix(Self.maximumNodes))
-        // Steps based on an outdated map would name the wrong nodes, so only a recovery plan is recommended. That plan
-        // names the nodes that it needs.
+        // Steps based on an outdated map would name the wrong nodes, so only recommend planning a recovery. The output
+        // of `kv recover` then names the nodes that the recovery needs.
         if isControllerStateOutdated { return [Advice.planRecoveryStep(without: [])] }
         var steps: [AdviceDocument] = down.prefix(Self.maximumNodes).flatMap { stepsToBringBack($0, advice) }
         // Only a controller can admit a new member.
         if hasController { steps += dropped.map(advice.replaceStep) }
         if !divergedNodes.isEmpty { steps.append(advice.chooseContinuationStep(over: divergedNodes)) }
         if reasons.contains(where: { [.noQuorum, .noController, .recoveryNeeded].contains($0.code) }) {
-            // Nodes that are running, but have failing disks or network links, need a repair and not a recovery.
+            // Recommend a recovery only if nodes are missing. Nodes that are running, but have failing disks or network
+            // links, need those fixed instead.
             let lacksController: Bool = StandbyReport(view)?.hasEnoughRunningReplicas == false
             let needsRecovery: Bool = lacksController || !down.isEmpty || hasReplicaOnUnavailableNode(map)
             return steps + (needsRecovery ? [Advice.planRecoveryStep(without: down.map(\.name))] : [])
@@ -63,8 +64,8 @@ struct StatusAdvice {
         if admission.supersededNodes.contains(node.name), admission.rejections[node.name] != nil {
             return [advice.replaceStep(node.info)]
         }
-        // A node that counts as down although it sends heartbeats has a problem that is reported separately, and that a
-        // restart would not fix.
+        // Recommend nothing for a node that counts as down although it sends heartbeats. Its problem is reported
+        // separately, and a restart would not fix it.
         guard !admission.rejections.wasRejected(node.name, after: view.now - view.settings.failAfterMilliseconds),
             view.detector.status(of: node.id)?.isFailing != true, view.blockedEventLoopCondition(of: node.id) == nil
         else { return [] }
