@@ -164,7 +164,8 @@ public struct BackendCapabilities: Hashable, Sendable {
 public struct BackendStatistics: Hashable, Sendable {
     /// The number of records, including tombstones.
     public var keys: UInt64
-    /// Whether `keys` is exact and maintained separately from the index, so that a mismatch reveals corruption.
+    /// Whether `keys` is exact and maintained separately from the index, so that a full scan that finds a different
+    /// number of records reveals corruption.
     package var isKeyCountExact = false
     public var bytesOnDisk: UInt64
     /// The free space on the data directory's disk.

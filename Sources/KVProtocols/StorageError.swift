@@ -69,8 +69,8 @@ public struct StorageError: Error, Sendable, CustomStringConvertible {
                 + "put the data directory on a local file system, or in a container's volume", cause: cause, path: path)
     }
 
-    /// Instructions for replacing a node's data. They refer to `kv status`, because simply starting the node with an
-    /// empty directory could create a second cluster.
+    /// Instructions for replacing a node's data. They send the operator to `kv status`, because simply starting the
+    /// node with an empty directory could create a second cluster.
     package static let rebuildAdvice =
         "stop the node, move its data directory away, and follow the steps that `kv status` shows to rebuild it from "
         + "the other replicas"

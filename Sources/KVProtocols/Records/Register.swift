@@ -4,7 +4,8 @@
 /// The transaction record is chosen (committed) by the same rules as any other record, and choosing it commits every
 /// transaction that it lists. It is not a key, so it is never listed, counted or copied.
 public struct Register: Hashable, Sendable {
-    /// The version that a key had when the transaction began, or `.zero` if the key had no value.
+    /// The version that a key had when the transaction began, or `.zero` if the key had no value or is overwritten
+    /// without being read.
     public struct Expectation: Hashable, Sendable {
         public var key: Key
         public var version: Version

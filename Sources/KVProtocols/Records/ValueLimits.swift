@@ -26,7 +26,8 @@ package struct ValueLimits: Hashable, Sendable {
     }
 
     /// Whether the key starts with `{NAME}SPACE/` or `{NAME}!`, the key layouts in docs/maintainers/redis-internals.md.
-    /// `SPACE` stands for the ID of a key space: 0 to 15, or 16 hexadecimal digits.
+    /// `SPACE` stands for the ID of a key space: 0 to 15, or 16 hexadecimal digits. The caller checks the opening
+    /// brace.
     private static func isRedisRecord(_ key: [UInt8]) -> Bool {
         let name: ArraySlice<UInt8> = key.dropFirst().prefix {
             $0 &- 0x30 < 10 || $0 &- 0x61 < 26 || $0 == UInt8(ascii: "_") || $0 == UInt8(ascii: "-")
@@ -41,6 +42,7 @@ package struct ValueLimits: Hashable, Sendable {
 }
 
 extension ClusterLevel {
-    /// The first level at which every node applies `ValueLimits.redis`, and can therefore restore such values.
+    /// The first level at which every node applies `ValueLimits.redis`, and can therefore restore Redis values that
+    /// exceed `ValueLimits.ordinary`.
     package static let largeRedisValues: Int = 9
 }

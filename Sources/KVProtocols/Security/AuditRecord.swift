@@ -5,7 +5,8 @@ package struct AuditRecord: Hashable, Sendable, Codable {
     /// The maximum number of records in one heartbeat.
     package static let batchSize = 32
 
-    /// A random ID that links the record's cluster event to its log line, and detects duplicate deliveries.
+    /// A random ID that appears in both the cluster event and the log line for this record. It also detects duplicate
+    /// deliveries.
     package var id: String
     /// When the action finished, in milliseconds since 1970. The cluster event that stores this record may have a later
     /// time.
@@ -14,7 +15,7 @@ package struct AuditRecord: Hashable, Sendable, Codable {
     package var action: String
     /// The action's parameters, as text from the client. Empty if there are none.
     package var target: String
-    /// The token's name; `nil` in a cluster without security.
+    /// The name of the client's access token; `nil` in a cluster without security.
     package var token: String?
     /// The client's `host:port`.
     package var client: String
@@ -65,6 +66,7 @@ package struct AuditRecord: Hashable, Sendable, Codable {
 }
 
 extension ClusterLevel {
-    /// The first level at which a controller can read stored events of an unknown kind, as it must after a rollback.
+    /// The first level at which audit records are stored as cluster events. From this level on, a controller tolerates
+    /// stored events of an unknown kind, which it may find after a rollback to an older release.
     package static let auditEvents = 7
 }

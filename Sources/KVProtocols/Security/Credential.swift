@@ -13,11 +13,12 @@ package struct Credential: Hashable, Sendable {
     }
 
     /// Determines how far the certificate's holder is trusted. HTTP ports, peer links, the controller and recovery all
-    /// use this rule. O(members).
+    /// use this rule. O(nodes).
     /// - Parameters:
     ///   - members: the nodes in the cluster map of the receiver (the process that checks the certificate); empty if
     ///     the receiver has no map.
-    ///   - otherwise: returns the `Standing` of a name that is not in `members`, if the receiver has other information.
+    ///   - otherwise: returns the `Standing` of one of `names`, if the receiver has other information. It is called
+    ///     only if the certificate names none of `members`.
     package func standing(among members: [NodeInfo], otherwise: (String) -> Standing = { _ in .unknown }) -> Standing {
         let namedMembers: [NodeInfo] = members.filter { names.contains($0.name) }
         guard namedMembers.allSatisfy({ validFrom ?? .max >= $0.certifiedSince ?? .min }) else { return .superseded }
@@ -27,7 +28,7 @@ package struct Credential: Hashable, Sendable {
 
 /// How far the cluster trusts a certificate's holder, ordered from least to most trusted.
 package enum Standing: Comparable, Sendable {
-    /// The certificate names a current member, but predates the one with which that member joined.
+    /// The certificate names a node in the cluster map, but is older than the certificate with which that node joined.
     case superseded
     /// A removed node, or a withdrawn or expired invitation. Only the controller keeps track of removals and
     /// invitations.
@@ -39,13 +40,13 @@ package enum Standing: Comparable, Sendable {
     case member
 
     package enum Action: Sendable {
-        /// Send heartbeats and request to join. The receiver's map may be outdated, so a returning member must be able
-        /// to rejoin with only this permission.
+        /// Send heartbeats and request to join. The receiver's map may be outdated, so a returning node must be able to
+        /// rejoin with only this permission.
         case requestAdmission
         /// Be trusted when reporting the cluster's state and the controller's address.
         case reportState
-        /// Read keys, open peer links, change tokens, and be trusted about the identity of the client whose request it
-        /// forwards.
+        /// Read keys, open peer links and change tokens. When the holder forwards a request, it is also trusted to
+        /// identify the client.
         case participate
     }
 

@@ -1,5 +1,6 @@
-/// Identifies the invitation of a node that is not in the cluster's configuration file, by the IDs of the cluster and
-/// of the invitation. It is not a credential: in a secured cluster, the node's certificate authenticates it.
+/// Identifies an invitation to join the cluster, by the IDs of the cluster and of the invitation. Nodes that are not in
+/// the cluster's configuration file join this way. The ticket is not a credential: in a secured cluster, the node is
+/// authenticated by its certificate.
 package struct JoinTicket: Hashable, Sendable, Codable {
     package var cluster: UInt64
     package var invitation: UInt64
@@ -16,8 +17,8 @@ extension ClusterLevel {
 }
 
 extension ClusterMap {
-    /// Up to eight control addresses, starting with the members of the system partition. Empty with a separate
-    /// controller.
+    /// The control addresses of up to eight nodes, starting with the members of the system partition, which stores the
+    /// embedded controller's state. Empty if the controller is a separate process.
     package var controllerAddresses: [String] {
         guard let system else { return [] }
         let ordered = nodes.filter { system.contains($0.id) } + nodes.filter { !system.contains($0.id) }

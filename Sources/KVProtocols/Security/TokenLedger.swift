@@ -1,7 +1,7 @@
-/// The access tokens of a cluster, as hashes. Every process keeps a replica.
+/// The access tokens of a cluster, as hashes. Every process keeps a copy.
 ///
-/// Merging is commutative, associative and idempotent, and a revocation is permanent. Replicas therefore converge
-/// without an authoritative copy, and no outdated replica or token file can restore a revoked token.
+/// Merging is commutative, associative and idempotent, and a revocation is permanent. The copies therefore converge
+/// although none is authoritative, and no outdated copy or token file can restore a revoked token.
 package struct TokenLedger: Hashable, Sendable, Codable {
     package struct Token: Hashable, Sendable, Codable {
         package var name: String
@@ -24,7 +24,9 @@ package struct TokenLedger: Hashable, Sendable, Codable {
         /// The first 16 digits of the hash, by which `TokenLedger.revoked` identifies the token.
         package var fingerprint: String { String(sha256.prefix(16)) }
 
-        /// The sort key that resolves conflicting edits. Within one revision, the narrower permissions take precedence.
+        /// The sort key that resolves conflicting edits: the higher key wins. Within one revision, the narrower
+        /// permissions take precedence: first the weaker rights, then the longer prefix. The remaining components only
+        /// break ties.
         fileprivate var precedence: (UInt32, Int, Int, String, String, String) {
             (revision, ["admin", "write", "read"].firstIndex(of: rights) ?? 3, prefix.utf8.count, prefix, name, rights)
         }
@@ -88,7 +90,8 @@ package struct TokenReport: Hashable, Sendable, Codable {
     package var digest: String?
     /// Whether the ledger would survive a restart.
     package var saved: Bool
-    /// The process's ledger. Present if it has entries that the controller's ledger lacked.
+    /// The process's ledger. Present if it has entries that the controller's ledger lacked, and from time to time while
+    /// reports fail.
     package var ledger: TokenLedger?
 
     package init(digest: String?, saved: Bool, ledger: TokenLedger?) {

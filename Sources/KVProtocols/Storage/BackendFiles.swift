@@ -1,5 +1,5 @@
-/// The entries of a data directory that belong to a backend, in addition to those that start with `.backend`.
-/// Maintenance operations leave all other entries in place.
+/// The files and subdirectories of a data directory that belong to a backend, in addition to those whose names start
+/// with `.backend`. Maintenance operations leave all others in place.
 package enum BackendFiles: Hashable, Sendable {
     case named(Set<String>)
     /// Every regular file whose name does not start with a dot. Such a backend cannot share its directory.

@@ -33,8 +33,8 @@ public struct CRC32C: Sendable {
         state = CRC32C.updateInLanes(state, bytes)
     }
 
-    /// Copies `bytes` to `target`, which must be large enough, and adds the copied bytes to the checksum. This can be
-    /// faster than two separate steps, by at most the time that it takes to read the copy again.
+    /// Copies `bytes` to `target`, which must be large enough, and adds the copied bytes to the checksum. Compared with
+    /// a copy followed by `update`, this saves at most the time that it takes to read the copy again.
     public mutating func copy(_ bytes: UnsafeRawBufferPointer, to target: UnsafeMutableRawBufferPointer) {
         precondition(target.count >= bytes.count, "the buffer is too small for \(bytes.count) bytes")
         #if arch(x86_64)
@@ -87,8 +87,8 @@ public struct CRC32C: Sendable {
     private static let minimumFoldLength = 128
 
     /// The tables that combine the CRCs of parallel lanes: four tables of 256 entries for long lanes, then four for
-    /// short lanes. Table k maps byte k of a state to its value after a lane of zeros. `nil` if the CPU lacks the CRC
-    /// instruction.
+    /// short lanes. Table k gives the contribution of byte k of a state to the state that results from processing one
+    /// lane of zero bytes. `nil` if the CPU lacks the CRC instruction.
     private static let laneTables: [UInt32]? =
         kv_crc32c_exists() == 0
         ? nil

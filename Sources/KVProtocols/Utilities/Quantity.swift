@@ -1,4 +1,4 @@
-/// Durations and sizes with units, as flags, settings and backend options accept them.
+/// The kind of a value that flags, settings and backend options accept with a unit: a duration or a size.
 package enum Quantity {
     case duration
     case size

@@ -15,8 +15,8 @@ public import ServiceLifecycle
 /// ```
 ///
 /// The leader holds the lock `name` through `StoreClient.withLock`, so other clients and `kv lock` can take part. A
-/// paused leader can overlap with its successor: pass the fencing token to other systems, or compare `owner` in a
-/// transaction.
+/// paused leader can overlap with its successor. To guard against that, pass the fencing token to other systems, or
+/// compare the lock's key with `HeldLock.owner` in a transaction.
 public struct LeaderElection: Service {
     /// The delay before an instance rejoins the election, which keeps failing work from running in a tight loop.
     private static let rejoinDelay: Duration = .seconds(1)

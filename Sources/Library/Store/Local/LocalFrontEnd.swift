@@ -15,8 +15,8 @@ final class LocalFrontEnd: NodeHost {
         var startupObstacle: NodeCondition?
     }
 
-    /// A hint that is appended to the node's `no_map` reason. That reason alone does not help an application developer,
-    /// who does not run a controller.
+    /// A hint that is appended to the node's `no_map` reason, which reports that the node has no cluster map. That
+    /// reason alone does not help an application developer, who does not run a controller.
     private static let bootstrapHint =
         "a new cluster needs all its nodes running, with the same members in the same order"
 

@@ -48,7 +48,8 @@ final class LocalListener: Service {
         onOpenOrClose(nil)
         state.locked { $0.isOpen = false }
         // Wait for the calls in progress, in a task that cannot be cancelled, because the node's event loops must
-        // outlive them. Stopping the node's core ends all of these calls.
+        // outlive them. Stopping the node's core ends all of these calls. Watches have no deadline, so they are
+        // interrupted at once.
         await Task {
             while state.locked({ !$0.activeCalls.isEmpty }) {
                 interruptCalls { $0.map { $0 <= .now } ?? true }
