@@ -4,9 +4,10 @@ public struct BackendFactory: Sendable {
     public let type: String
     /// One line for `kv backend list`.
     public let summary: String
-    /// The valid option names.
+    /// The names of the valid options. See `declaredOptions` for their types and ranges.
     public let options: [String]
-    /// The type, range and default of each option. Empty for a factory that only names its options.
+    /// The type, range and default of each option. Empty for a factory that was created with only the names of its
+    /// options.
     public let declaredOptions: [OptionDeclaration]
     /// Whether the backend is loaded from a shared library. The option `library` names that library. A configuration
     /// file sets it as `backend.library`, not inside `backend.options`. Only the library knows which other options
@@ -24,7 +25,8 @@ public struct BackendFactory: Sendable {
     /// machine, as when its library is missing.
     public typealias Describe = @Sendable ([String: OptionValue]) throws(StorageError) -> BackendDescription
 
-    /// A factory that only names its options, so their values are not checked until it opens a store.
+    /// Creates a factory from only the names of its options. Their values are not checked until the factory opens a
+    /// store.
     public init(
         type: String, summary: String, options: [String] = [], loadsLibrary: Bool = false,
         open: @escaping @Sendable (BackendContext) throws(StorageError) -> any StorageBackend
@@ -68,8 +70,8 @@ public struct BackendFactory: Sendable {
         self.open = open
     }
 
-    /// Returns a copy with a different `open`, for wrapping a backend. Everything else is kept, including the
-    /// declarations.
+    /// Returns a copy of this factory with a different `open`, for wrapping a backend. This does not open a store.
+    /// Everything else is kept, including the declarations.
     public func opening(
         with open: @escaping @Sendable (BackendContext) throws(StorageError) -> any StorageBackend
     ) -> BackendFactory {
@@ -85,7 +87,7 @@ public struct BackendFactory: Sendable {
     /// The options that the declarations reject, sorted by name. Each message names its option.
     /// - Parameters:
     ///   - given: the configured options.
-    ///   - description: the result of `describe`, which adds the declarations of a library.
+    ///   - description: the result of `describe`. It supplies the options that a plugin's shared library declares.
     public func rejectedOptions(
         _ given: [String: OptionValue], _ description: BackendDescription = BackendDescription()
     ) -> [(name: String, message: String)] {
@@ -105,8 +107,8 @@ public struct BackendFactory: Sendable {
         }
     }
 
-    /// The names of the options that must not be printed. This loads a plugin's library. If loading fails, every string
-    /// option except `library` is treated as secret.
+    /// The names of the options that must not be printed. For a plugin, this may load its shared library to read the
+    /// declarations. If loading fails, every string option except `library` is treated as secret.
     package func secretNames(among given: [String: OptionValue]) -> Set<String> {
         var declarations: [OptionDeclaration] = declaredOptions
         let stringOptionNames: Set<String> = Set(

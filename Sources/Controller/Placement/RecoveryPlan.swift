@@ -5,6 +5,9 @@ public import KVProtocols
 ///
 /// Each partition gets a move (a joint membership) in which all previous members must respond. The newest version of
 /// each key wins, even if only one replica has it.
+///
+/// A replica is *intact* if its node has reported its state, its data directory was not restored from an older copy,
+/// and it is not quarantined as corrupt.
 public struct RecoveryPlan: Hashable, Sendable {
     /// A node that has reported its state.
     public struct ReportingNode: Hashable, Sendable {
@@ -28,8 +31,8 @@ public struct RecoveryPlan: Hashable, Sendable {
     public private(set) var partitions: [Membership] = []
     /// The partitions whose newest writes may be missing, because some write quorum has no intact replica.
     public private(set) var incompletePartitions: [Int] = []
-    /// The partitions in `incompletePartitions` that have no complete replica, not even an old one. Any of their keys
-    /// may be missing.
+    /// The partitions in `incompletePartitions` for which no reported replica has ever held all keys, not even an
+    /// outdated replica. Any of their keys may be missing.
     package private(set) var lostPartitions: [Int] = []
     /// The partitions whose intact replicas have every acknowledged write, but do not form a quorum.
     package private(set) var partitionsWithoutQuorum: [Int] = []
@@ -124,7 +127,8 @@ public struct RecoveryPlan: Hashable, Sendable {
         guard let replica, replica.isQuarantined != true, replica.hasRecords || replica.membership.contains(node) else {
             return false
         }
-        // A restored directory is evaluated against the membership that it had when it was copied.
+        // A replica that has records is evaluated only against its own membership. For a restored directory, that is
+        // the membership at the time of the copy.
         let memberships: [Membership] =
             replica.hasRecords || newestMemberships.isEmpty
             ? [replica.membership] : newestMemberships + [replica.membership]
@@ -168,8 +172,9 @@ public struct RecoveryPlan: Hashable, Sendable {
     }
 
     /// The membership for a partition whose intact replicas have all acknowledged writes, but no quorum. The intact
-    /// replicas supply all data, and the other replicas start empty. All old members that responded are still listed as
-    /// previous members, which ensures that they leave the old membership before the new membership commits a write.
+    /// replicas supply all data, and the other replicas start empty. All old members that responded are listed as
+    /// previous members, intact or not. This ensures that they leave the old membership before the new membership
+    /// commits a write.
     private static func membershipWithoutQuorum(
         _ newestMemberships: [Membership], epoch: UInt64, members: [NodeID], quorum: Quorum, intactNodes: [NodeID],
         responded: Set<NodeID>
@@ -185,8 +190,9 @@ public struct RecoveryPlan: Hashable, Sendable {
             previousQuorum: .recovery)
     }
 
-    /// The membership for a partition that may have lost writes. Every node in `holders` supplies its data, and no node
-    /// drops any data.
+    /// The membership for a partition that may have lost writes. No node drops any data.
+    /// - Parameter holders: the reporting nodes that have records of the partition or are listed as its members. They
+    ///   become the previous members, and so supply their data.
     private static func membershipAfterLoss(epoch: UInt64, members: [NodeID], holders: [NodeID], quorum: Quorum)
         -> Membership
     {

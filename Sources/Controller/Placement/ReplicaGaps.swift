@@ -1,5 +1,6 @@
-/// Distinguishes partitions that have lost a complete replica from partitions whose replicas differ only temporarily,
-/// which happens after every election and during a planned move. This type reads no clock: the time is an input.
+/// Distinguishes partitions that have lost an up-to-date replica from partitions whose replicas differ only
+/// temporarily, which happens after every election and during a planned move. This type reads no clock: the time is an
+/// input.
 package struct ReplicaGaps: Sendable {
     package enum State: Hashable, Sendable {
         case complete
@@ -34,8 +35,9 @@ package struct ReplicaGaps: Sendable {
         }
     }
 
-    /// Returns the state of a partition's replicas. An incomplete partition stays incomplete until its replicas are in
-    /// sync again, so the moves that rebuild a replica are not mistaken for planned moves.
+    /// Returns the state of the replicas of the partition with the number `index`. An incomplete partition stays
+    /// incomplete until its replicas are in sync again, so the moves that rebuild a replica are not mistaken for
+    /// planned moves.
     package func state(of index: Int, _ partition: ClusterHealth.Partition, isMoving: Bool) -> State {
         if partition.lacksReplica { return .incomplete }
         if partition.isInSync == true { return .complete }

@@ -37,8 +37,8 @@ public struct ReplicaRebuild: Sendable {
     }
 
     /// Whether a move whose leader has synced may finish. A move that drops a corrupt replica, or shrinks the member
-    /// set, must wait while the leader reports itself as lagging. The leader does so while it is quarantined or has not
-    /// finished its own integrity check.
+    /// set, must wait while the leader lists itself among the lagging members. A leader lists itself while its own
+    /// replica is quarantined, or has not finished its integrity check.
     public func mayFinish(under leader: MovePlanner.LeaderStatus) -> Bool {
         guard membership.isShrinking || leavingMembers.contains(where: corruptNodes.contains), let node = leader.node
         else {
@@ -51,8 +51,8 @@ public struct ReplicaRebuild: Sendable {
     /// again in the same step, so that no write is ever acknowledged by the smaller member set alone.
     public func membershipAfterMove(replicas: Int, mayRejoin: (NodeID) -> Bool) -> Membership {
         let final = membership.finishingMove()
-        // A restarted controller may not know of the quarantine yet, so an eviction is recognized by the number of
-        // members.
+        // A restarted controller may not know of the quarantine yet, so any move that only drops members is treated as
+        // a possible eviction.
         let evicted = membership.isShrinking ? leavingMembers.filter(mayRejoin) : []
         return final.moving(to: final.members + evicted.prefix(max(0, replicas - final.members.count))) ?? final
     }

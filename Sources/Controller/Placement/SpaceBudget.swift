@@ -1,7 +1,7 @@
 package import KVProtocols
 
-/// Determines whether a node has disk space for another replica. This is the only implementation of that rule: moves
-/// and their forecasts all use it.
+/// Determines whether a node has disk space for another replica. This is the only implementation of that check: the
+/// controller uses it both to plan moves and to forecast them.
 package struct SpaceBudget: Hashable, Sendable {
     package static let unlimited = SpaceBudget(availableBytes: [:], replicaBytes: [])
 

@@ -36,7 +36,7 @@ struct Zones {
         }
     }
 
-    /// Whether no two nodes share a zone.
+    /// Whether no two nodes share a zone at any level.
     var areDistinct: Bool { levels[0].elementsEqual(levels[0].indices) }
 
     func areSame(_ one: Int, _ other: Int) -> Bool { levels.allSatisfy { $0[one] == $0[other] } }

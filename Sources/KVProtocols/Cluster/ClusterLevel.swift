@@ -12,15 +12,16 @@ public enum ClusterLevel {
     public static let pieces = 6
     /// The first level at which a node that has no link to a leader can send operations through a peer.
     public static let detours = 6
-    /// The first level at which the JSON form of a value has a different `ETag` than its raw form. Older nodes would
-    /// not recognize that tag in `If-Match`.
+    /// The first level at which a value's JSON representation over HTTP has a different `ETag` than its raw bytes.
+    /// Older nodes would not recognize that tag in `If-Match`.
     public static let formTags = 6
     /// The first level with transactions, and therefore with transaction records (`Register`).
     public static let transactions = 7
     /// The first level at which a leader has a second replica confirm the record versions that an operation depends on,
     /// and at which backends hold a manifest of all partitions.
     public static let verification = 8
-    /// The first level at which nodes remember each other's journal positions.
+    /// The first level at which nodes remember each other's journal positions, to detect a data directory that was
+    /// rolled back to an older copy.
     package static let rollbackDetection = 8
     /// The first level at which idle peer connections carry fewer pings.
     package static let fewerIdlePings = 8
@@ -28,15 +29,16 @@ public enum ClusterLevel {
     package static let embeddedController = 8
     /// The first level at which an increment can set the expiry of the key that it creates.
     public static let expiringIncrements = 8
-    /// The first level at which transactions carry a read limit, and replicas with a full disk accept transactions that
-    /// only delete.
+    /// The first level at which transactions carry a limit on how much they read, and replicas with a full disk accept
+    /// transactions that only delete.
     public static let transactionLimits = 8
-    /// The first level at which nodes deliver requests to an application that runs on a partition's leader, such as a
-    /// Redis database.
+    /// The first level at which nodes deliver requests to an application (such as a Redis database) that runs on a
+    /// partition's leader.
     package static let applications = 8
     /// The first level at which `sqlite` keeps its records in a rowid table.
     package static let sqliteRowids = 9
-    /// The level that a node's binary must support to compact on request. The cluster's own level does not matter.
+    /// The level that a node's binary must support to compact its backend at an operator's request. The cluster's own
+    /// level does not matter.
     package static let compaction = 9
     /// The first level at which every controller supports `isolate_zones`.
     package static let zoneIsolation = 9
@@ -48,10 +50,10 @@ public enum ClusterLevel {
     package static let applyMessages = 9
     /// The first level at which watchers do not see the renewals of sessions.
     package static let silentRenewals = 10
-    /// The first level at which a leader can keep the expiry of the value that a put replaces.
+    /// The first level at which a put can keep the expiry of the value that it replaces.
     package static let keepTTL = 10
-    /// The first level at which a node accepts large pings, which detect a network path with a wrong MTU, before a
-    /// peer's handshake.
+    /// The first level at which a node accepts large pings from a peer that has not completed its handshake. Large
+    /// pings detect a network path with a wrong MTU.
     package static let largePings = 10
     /// The highest level that this binary supports.
     public static let newest = 10

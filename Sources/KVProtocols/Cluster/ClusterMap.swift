@@ -24,7 +24,7 @@ public struct ClusterMap: Hashable, Sendable, Codable {
     /// The controller's encoded initial state. Present only in a map that creates the system partition.
     package var seed: String?
     /// The nodes that a disaster recovery (`kv recover`) has excluded from the cluster. A node stays listed until a
-    /// node with that name rejoins, or the name is removed.
+    /// node with that name rejoins, or the name is removed from the cluster.
     package var dropped: [NodeInfo]?
 
     public init(
@@ -77,7 +77,8 @@ public struct ClusterMap: Hashable, Sendable, Codable {
         try container.encodeIfPresent(dropped, forKey: .dropped)
     }
 
-    /// The policy that applies to memberships without their own quorum sizes.
+    /// The policy that supplies the quorum sizes for memberships that have none of their own (see
+    /// `Membership.isSized`).
     public var unsizedPolicy: ReplicationPolicy { formerPolicy ?? policy }
 
     public func node(_ id: NodeID) -> NodeInfo? { nodes.first { $0.id == id } }
@@ -107,8 +108,8 @@ public struct NodeInfo: Hashable, Sendable, Codable {
     /// The `host:port` of the node's admin API, if it can run the embedded controller.
     package var controlAddress: String?
     /// The earliest valid issue time for this node's certificates, in seconds since 1970. An earlier certificate for
-    /// this name belongs to a removed node or an unused invitation. The map stores a date instead of a fingerprint, so
-    /// that a renewed certificate is accepted without involving the controller.
+    /// this name belongs to a removed node or an unused invitation. The map stores this time instead of a certificate's
+    /// fingerprint, so that a renewed certificate is accepted without involving the controller.
     package var certifiedSince: Int?
     /// The node's data directory and command line. Absent for releases before 0.5.0.
     package var launch: NodeLaunch?

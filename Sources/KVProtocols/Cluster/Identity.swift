@@ -1,5 +1,5 @@
-/// The ID of a cluster member, which the controller assigns. IDs are never reused. A node whose data directory was
-/// wiped, swapped or rolled back gets a new ID, so that none of its earlier promises can count as a vote.
+/// The ID of a node, which the controller assigns. IDs are never reused. A node whose data directory was wiped, swapped
+/// or rolled back gets a new ID, so that none of its earlier promises can count as a vote.
 public struct NodeID: RawRepresentable, Hashable, Comparable, Sendable, Codable, CustomStringConvertible {
     public let rawValue: UInt32
 

@@ -3,8 +3,8 @@
 /// The controller publishes memberships. Each member makes a membership durable before responding to any message of
 /// that epoch, and replaces it only with a membership that has a higher epoch.
 public struct Membership: Hashable, Sendable, Codable {
-    /// The membership's number, which increases by one with each change to this partition's membership. 0 means that
-    /// the node knows no membership.
+    /// The membership's number, which increases with each change to this partition's membership: by one, except in a
+    /// disaster recovery. It is 0 in `Membership.none`, which a node has until it learns a membership.
     public var epoch: UInt64
     /// The members in order of preference. The first is the preferred leader.
     public var members: [NodeID]
@@ -82,7 +82,8 @@ public struct Membership: Hashable, Sendable, Codable {
         joined.first { $0.node == node }?.epoch
     }
 
-    /// Whether `available` is a quorum of every active member set. `size` maps a set's size to its quorum size.
+    /// Whether `available` is a quorum of every active member set: `members` and, during a move, `previous`. `size`
+    /// maps the number of nodes in a set to its quorum size.
     public func isQuorum(_ available: some Sequence<NodeID>, size: (Int) -> Int) -> Bool {
         func hasEnoughMembers(_ set: [NodeID]) -> Bool {
             var count = 0
@@ -128,9 +129,10 @@ extension Membership {
     /// Returns the membership that starts a move to `target` or redirects a move in progress, or `nil` if nothing
     /// changes. During a move, only the new set may change; the previous set is fixed.
     ///
-    /// Reverting to the previous members also restores their quorum sizes, because only that set was active throughout.
-    /// A move that a disaster recovery started (`Quorum.recovery`) cannot be reverted, because a chosen record may
-    /// exist on only one replica until the move completes.
+    /// If `target` is the previous set, the move is reverted: it ends immediately, and the previous quorum sizes apply
+    /// again. Only the previous set, with those sizes, has been active throughout the move. A move that a disaster
+    /// recovery started (`Quorum.recovery`) cannot be reverted, because a chosen record may exist on only one replica
+    /// until the move completes.
     /// - Parameters:
     ///   - target: the nodes that should replicate the partition.
     ///   - targetQuorum: the quorum sizes for `target`; `nil` keeps the quorum sizes of `members`.
@@ -157,8 +159,9 @@ extension Membership {
     /// The members that the current move adds.
     package var addedMembers: [NodeID] { previous.map { old in members.filter { !old.contains($0) } } ?? [] }
 
-    /// The next membership after the new members in `fullNodes` have run out of disk space; `nil` if the move cannot
-    /// proceed without them.
+    /// Returns the next membership if a member that the current move adds has run out of disk space, which means that
+    /// it is in `fullNodes`. Returns `nil` if no added member is full, or if the move can be neither reverted nor
+    /// continued without the full members.
     ///
     /// An ordinary move is reverted. A move that a disaster recovery started cannot be reverted, so it continues with
     /// the remaining members.

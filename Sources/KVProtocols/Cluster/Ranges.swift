@@ -4,8 +4,8 @@ package enum CounterRange {
     /// overflow.
     package static let limit: UInt64 = 1 << 62
     /// Up to this value, one message may raise a counter by any amount. Above it, a counter advances only in small
-    /// steps, so one bad message cannot exhaust the range. No real cluster reaches this value: a restore raises ballots
-    /// to at most 2^61, and a recovery adds at most 10^12.
+    /// steps, so one bad message cannot exhaust the range. No real cluster reaches this value: restoring a snapshot
+    /// raises ballots to at most 2^61, and a disaster recovery adds at most 10^12.
     package static let plausibleLimit: UInt64 = 3 << 60
     /// The equivalent of `plausibleLimit` for node IDs. A recovery advances the IDs by about a million.
     package static let plausibleNodeLimit = NodeID(1 << 31)
@@ -13,7 +13,7 @@ package enum CounterRange {
     package static let maximumUnixSeconds: UInt64 = 253_402_300_799
 }
 
-/// A field of a heartbeat or its reply has a value that no release sends.
+/// A field of a heartbeat or its reply is out of range: no release of this software sends such a value.
 package struct RangeError: Error, Hashable, CustomStringConvertible {
     package let field: String
 

@@ -7,12 +7,12 @@ package protocol SystemPartition: Sendable {
     /// Runs a request. Blocks for up to a few seconds, so it must not be called on an event loop.
     func run(_ request: SystemRequest) -> SystemResponse
 
-    /// Records the peer address of the heartbeat's sender. If the addresses of all nodes change, the nodes must connect
-    /// to each other before a map can list the new addresses.
+    /// Records the peer address of the heartbeat's sender. If the addresses of all nodes have changed, no map can list
+    /// the new addresses until the nodes have reconnected, so they must learn the addresses from heartbeats.
     func recordPeerAddress(_ heartbeat: Heartbeat)
 
-    /// Records that the member `witness` has reported that a disaster recovery excluded this node from the cluster.
-    /// This node then stops voting. See `LeftBehind`.
+    /// Records a report from the node `witness` that a disaster recovery excluded this node from the cluster. This node
+    /// then stops voting. The report is ignored unless `node` is this node's current ID. See `LeftBehind`.
     func recordDrop(of node: NodeID, by witness: NodeID)
 }
 
@@ -44,7 +44,8 @@ package struct SystemStatus: Sendable {
     package var activeController: NodeInfo? { leader.flatMap { map?.node($0) } }
 }
 
-/// An operation on a record of the system partition. Records are numbered from 0, and requests are never forwarded.
+/// An operation on a record of the system partition. The `Int` of each case is the record's number, starting at 0, and
+/// `[UInt8]` is the value to write. Requests are never forwarded to another node.
 package enum SystemRequest: Sendable {
     /// A linearizable read.
     case read(Int)
@@ -52,8 +53,8 @@ package enum SystemRequest: Sendable {
     case readLocally(Int)
     /// Compare-and-swap: writes the value to the numbered record only if the record has this version.
     case compareAndSwap(Int, [UInt8], Version)
-    /// Writes the record if it is absent and this node leads under this ballot. A recovery makes all records absent
-    /// again, so absence alone would not fence an old controller.
+    /// Writes the record if it is absent and this node leads under this ballot. The ballot stops an old controller from
+    /// writing. Absence alone would not, because a recovery makes all records absent again.
     case create(Int, [UInt8], Ballot)
 
     /// The value of a record whose first write was never committed. It stands in for a tombstone, which this partition

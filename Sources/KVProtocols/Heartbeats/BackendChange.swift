@@ -2,7 +2,7 @@
 package struct BackendChange: Hashable, Sendable, Codable {
     package enum State: String, Hashable, Sendable, Codable { case running, finished, failed }
 
-    /// Distinguishes this change from other changes on the node. For a compaction, this is the number in
+    /// Distinguishes this change from other changes on the node. For a compaction, this is the request ID from
     /// `HeartbeatReply.compaction`.
     package var id: UInt64
     /// The name of the backend before the change. For a plugin, this is the name that the plugin reports.
@@ -15,7 +15,7 @@ package struct BackendChange: Hashable, Sendable, Codable {
     package var bytesBefore: UInt64 = 0
     /// The size on disk once the change has finished.
     package var bytesAfter: UInt64?
-    /// The reason that the change failed. The node still serves all its data.
+    /// The reason that the change failed. After a failed change, the node still serves all its data.
     package var error: String?
 
     package init(id: UInt64, from: String, to: String) {

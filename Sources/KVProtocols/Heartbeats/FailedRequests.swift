@@ -1,4 +1,5 @@
-/// A series of valid requests that have failed on one node for the same cause. Times are in milliseconds.
+/// A series of failures on the reporting node: valid requests that have failed for the same cause, in close succession.
+/// Times are in milliseconds.
 package struct FailedRequests: Hashable, Sendable, Codable {
     /// What the failed requests were waiting for. In the descriptions below, `node` is `FailedRequests.node`. This is
     /// not an enum, so that a cause from a later release still decodes.
@@ -14,8 +15,8 @@ package struct FailedRequests: Hashable, Sendable, Codable {
         package static let link = Cause(rawValue: "link")
         /// The requests were waiting for a leader that has a quorum. The affected partitions have a replica on `node`.
         package static let leader = Cause(rawValue: "leader")
-        /// The Redis database that `node` leads. A database runs one command at a time, so this cause indicates
-        /// contention unless the leader reports `slowCommit`.
+        /// The Redis database that `node` leads. A database runs one command at a time, so this cause indicates that
+        /// commands are queuing behind each other, unless the leader also reports `slowCommit`.
         package static let application = Cause(rawValue: "application")
         /// The commits of a Redis database are waiting for `node`. Unlike the other causes, this one does not mean that
         /// requests have failed.
@@ -29,9 +30,10 @@ package struct FailedRequests: Hashable, Sendable, Codable {
 
     package var isWrite: Bool
     package var cause: Cause
-    /// The node that `cause` refers to.
+    /// The node that the requests were waiting for, as described by `cause`. It need not be the reporting node.
     package var node: NodeID
-    /// The partitions with a recent failure. If empty, the series has ended, but another node's series may continue it.
+    /// The partitions with a recent failure. If empty, the series has ended on the reporting node, although the same
+    /// failures may continue on another node.
     package var partitions: [PartitionID]
     /// The time since the first request of the series began.
     package var sinceFirst: UInt64

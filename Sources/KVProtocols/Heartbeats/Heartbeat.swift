@@ -10,8 +10,9 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     public var incarnation: UInt64
     /// The number of times that a process has opened the data directory (`NodeIdentity.boot`).
     public var boot: UInt64
-    /// The highest journal position that is known to be durable. The position only increases, so a lower value than the
-    /// controller has already seen from this node reveals a rolled-back data directory, even without a restart.
+    /// The highest journal position that is known to be durable. The position only increases. If it is lower than one
+    /// that the controller has already seen from this node, the data directory has been rolled back. This check works
+    /// even if the node has not restarted.
     public var durable: UInt64
     public var address: String
     public var peerAddress: String
@@ -43,11 +44,11 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     /// The cluster name in the node's configuration file. A mismatch is reported to operators, because the node may be
     /// meant for another cluster.
     public var clusterName: String?
-    /// The cluster members that this node cannot reach at their peer addresses.
+    /// The peers that this node cannot reach at their peer addresses.
     public var unreachable: [NodeID]?
-    /// The members whose link to this node disconnects repeatedly.
+    /// The peers whose link to this node disconnects repeatedly.
     package var unstable: [NodeID]?
-    /// The unreachable members whose host names cannot be resolved.
+    /// The unreachable peers whose host names cannot be resolved.
     public var unnamed: [NodeID]?
     /// Whether the node is shutting down and transferring its leadership.
     public var isStopping: Bool?
@@ -67,18 +68,19 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     /// The join ticket, if the node joined with `kv node --join`.
     package var ticket: JoinTicket?
     /// When the node's certificate was issued; see `NodeInfo.certifiedSince`. This field is not sent: the receiver
-    /// takes it from the connection.
+    /// takes it from the TLS certificate of the connection.
     package var certificateStart: Int?
     /// The state of the node's copy of the cluster's access tokens. Present in a secured cluster.
     package var tokens: TokenReport?
-    /// The settings that `settingsChecksum` identifies, sent every few seconds. A controller that runs on a node added
-    /// with `kv node --join` has no other source for them.
+    /// The controller settings in the node's configuration file, as JSON, sent every few seconds. `settingsChecksum` is
+    /// their checksum. A controller needs them from other nodes if its own node was added with `kv node --join`,
+    /// because such a node has no configured settings.
     package var settings: String?
     /// The number of changed keys that are still only in the journal. `keys` and `bytesOnDisk` do not include them.
     public var unflushed: UInt64?
     /// Request statistics, sent every few seconds.
     public var traffic: Traffic?
-    /// The node's map and replicas, sent in response to `HeartbeatReply.fence`.
+    /// The node's map and the state of its replicas, sent in response to `HeartbeatReply.fence`.
     public var holdings: Holdings?
     /// See `NodeInfo.controlAddress`.
     package var controlAddress: String?
@@ -87,28 +89,29 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     /// The fence epoch of a recovery (`HeartbeatReply.fence`), while the node has not yet received the map that results
     /// from that recovery.
     package var pendingFence: UInt64?
-    /// Set after a restart, until a controller has accepted this process or a peer has reached it at the node's
-    /// address.
+    /// Set after a restart, until this process is confirmed to be the node itself and not a copy: a controller has
+    /// accepted it, or a peer has reached it at the node's address.
     package var isUnconfirmed: Bool?
-    /// Set once a controller has rejected this process as a copy of a running node.
+    /// Set once a controller has rejected this process because it runs on a copy of a running node's data directory.
     package var isCopy: Bool?
     /// Set while the node has no map, but has evidence that a cluster already exists: it receives that cluster's
     /// heartbeats, or its data directory belongs to that cluster.
     package var hasDetectedCluster: Bool?
     /// The IDs of the nodes that recoveries have dropped, according to this node's `ClusterMap.dropped`.
     package var dropped: [NodeID]?
-    /// Set while the node and its peers can commit writes to a partition. If a recovery has dropped the node, set if
-    /// they could commit writes at that time.
+    /// Set while at least one of the node's partitions has a leader and a connected write quorum, and so can commit
+    /// writes. Once a recovery has dropped the node, this field reports `LeftBehind.wasServing` instead.
     package var isServing: Bool?
     /// The value of `boot` when one of the node's partitions last had a leader.
     package var servedBoot: UInt64?
     /// The node's evidence that a recovery has dropped it, if any.
     package var leftBehind: LeftBehind?
-    /// The names of nodes that claim to have dropped this node, but are not trusted.
+    /// The names of untrusted nodes that claim that a recovery has dropped this node.
     package var dropClaimants: [String]?
     /// The node's data directory and command line.
     package var launch: NodeLaunch?
-    /// A query whether a rolling restart may continue. Present until the node's `/readyz/rollout` probe succeeds.
+    /// Asks the controller whether a rolling restart may continue. Present until the node's `/readyz/rollout` probe
+    /// succeeds.
     package var rollout: Rollout?
     /// Whether the node requests to be drained, and to be removed when it stops.
     package var isLeaving: Bool?
@@ -129,7 +132,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var backendName: String?
     /// See `BackendStatistics.bytesReusable`.
     package var bytesReusable: UInt64?
-    /// The disk space that the journal and the reserve for a full disk use, in addition to `bytesOnDisk`.
+    /// The disk space that the node uses in addition to `bytesOnDisk`: its journal, and the space that it holds in
+    /// reserve in case the disk fills up.
     package var bytesReserved: UInt64?
     /// The disk space that is still available for incoming replicas. Absent if the disk's size is unknown.
     package var bytesForMoves: UInt64?
@@ -293,13 +297,14 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     public var node: NodeID
     /// The cluster map, if it is newer than the epoch in the heartbeat.
     public var map: ClusterMap?
-    /// The delay until the next heartbeat, in milliseconds. Present if a move is waiting for that heartbeat, so that
-    /// the controller needs it sooner than usual.
+    /// The delay until the next heartbeat, in milliseconds. Present if the controller needs that heartbeat sooner than
+    /// usual, for example because a move is waiting for it.
     public var nextMilliseconds: Int?
 
     // Fields added in level 6 or later are optional.
 
-    /// A random ID of the controller process, with which a node detects two controllers that respond alternately.
+    /// A random ID of the controller process. If the ID alternates between replies, the node knows that two controllers
+    /// are responding.
     public var controller: UInt64?
     /// The epoch of the controller's own map, whether or not this reply includes the map.
     public var mapEpoch: UInt64?
@@ -314,32 +319,34 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     /// The ballot under which an embedded controller leads the system partition; `.zero` while that controller creates
     /// or recovers a cluster.
     package var ballot: Ballot?
-    /// Set if the reply neither accepts nor rejects the node: the sender only relays a map, or postpones its decision.
-    /// Only `map`, `nextMilliseconds` and `suspendsLinks` apply.
+    /// Set if the reply neither accepts nor rejects the node, regardless of `verdict`: the reply's sender only relays a
+    /// map, or postpones its decision. Only `map`, `nextMilliseconds` and `suspendsLinks` apply.
     package var isRelay: Bool?
-    /// Set if the receiver may be a copy of a running node. The receiver must keep its peer links closed until its next
-    /// heartbeat has completed or failed.
+    /// Set if the node may be a copy, which means that it runs on a copy of a running node's data directory. The node
+    /// must keep its peer links closed until its next heartbeat has completed or failed.
     package var suspendsLinks: Bool?
-    /// Set if the receiver is a copy of a running node. The rejection lasts until the receiver's process exits.
+    /// Set if the node is rejected because it runs on a copy of a running node's data directory. The rejection lasts
+    /// until the rejected process exits.
     package var isCopy: Bool?
-    /// Set if the receiver has continued to serve after a recovery dropped it. The receiver must not vote again.
+    /// Set if the node has continued to serve after a recovery dropped it. The node must not vote again.
     package var isDropped: Bool?
     /// Set if the rejection lasts only until the controller has received heartbeats from enough other nodes to decide.
     package var isProvisional: Bool?
-    /// The live members that can resolve this node's host name, but cannot reach its peer address.
+    /// The live peers that can resolve this node's host name, but cannot reach its peer address.
     public var missedBy: [NodeID]?
-    /// The members whose heartbeats the controller is not receiving. They may still lead partitions, which only their
-    /// peers can then report (`Heartbeat.following`).
+    /// The nodes whose heartbeats the controller is not receiving. They may still lead partitions, which only their
+    /// followers can then report (`Heartbeat.following`).
     package var silent: [NodeID]?
     /// Whether an operator has requested that this node transfer its leadership.
     package var isYielding: Bool?
-    /// The number of an operator's request to compact the backend. Present until a heartbeat reports a `BackendChange`
-    /// with that ID.
+    /// The ID of an operator's request to compact the backend. Present until a heartbeat reports a `BackendChange` with
+    /// that ID.
     package var compaction: UInt64?
-    /// Whether a rolling restart may continue. Present if a member's heartbeat had a `rollout`, or if that member is
-    /// being removed.
+    /// Whether a rolling restart may continue. Present if the controller has accepted the node, and either the
+    /// heartbeat had a `rollout` or the node is being removed.
     package var rollout: Rollout.Status?
-    /// The response to a request to leave. Present if a member's heartbeat had `isLeaving`.
+    /// The response to a request to leave. Present if the controller has accepted the node and the heartbeat had
+    /// `isLeaving`.
     package var departure: Departure?
 
     public init(

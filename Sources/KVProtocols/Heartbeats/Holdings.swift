@@ -1,4 +1,4 @@
-/// The map and replicas that a node has, as it reports them to a controller that is recovering the cluster.
+/// A node's map and the state of its replicas, as the node reports them to a controller that is recovering the cluster.
 public struct Holdings: Hashable, Sendable, Codable {
     public struct Partition: Hashable, Sendable, Codable {
         public var partition: PartitionID

@@ -3,7 +3,7 @@
 package struct LeftBehind: Hashable, Sendable, Codable {
     /// The ID that the node had when it was dropped.
     package let node: NodeID
-    /// The member that reported the recovery; `nil` if a separate controller reported it.
+    /// The node that reported the recovery; `nil` if a separate controller reported it.
     package let witness: NodeID?
     /// The epoch of the node's own map when it recorded this evidence.
     package let mapEpoch: UInt64
@@ -17,9 +17,9 @@ package struct LeftBehind: Hashable, Sendable, Codable {
         self.wasServing = wasServing
     }
 
-    /// Whether the evidence still applies. It expires when the node gets a new ID, when the witness is no longer a
-    /// member, or when the node has taken part in a recovery. The evidence is never deleted, so a crash cannot leave it
-    /// partly cleared.
+    /// Whether the evidence still applies. It expires when the node gets a new ID, when the witness is no longer in the
+    /// map, or when the node has taken part in a later recovery. Expired evidence is ignored instead of deleted, so a
+    /// crash cannot leave it partly cleared.
     /// - Parameter fence: the node's recovery fence, which is the lowest map epoch that it accepts after a recovery.
     package func applies(for node: NodeID, map: ClusterMap?, fence: UInt64) -> Bool {
         guard let map, node == self.node else { return false }
@@ -58,7 +58,8 @@ extension ClusterMap {
             && heartbeat.dropped?.contains { node($0) != nil } == true
     }
 
-    /// Whether the heartbeat's sender belongs to a diverged branch of this cluster, which may have accepted writes.
+    /// Whether the heartbeat's sender and this map are on opposite sides of a recovery, and the sender's side may have
+    /// accepted writes of its own.
     package func hasDiverged(from heartbeat: Heartbeat) -> Bool {
         guard hasDropped(heartbeat) else { return containsNodeDropped(by: heartbeat) }
         let lastKnownBoot: UInt64 = dropped?.first { $0.id == heartbeat.node }?.boot ?? 0
@@ -66,9 +67,9 @@ extension ClusterMap {
             || containsNodeDropped(by: heartbeat)
     }
 
-    /// Whether to trust a heartbeat's claim that a recovery has dropped a node of this map. The sender must be a member
-    /// at its known address, because a process at another address may be running on a copy of a member's directory, as
-    /// when an operator rehearses a restore.
+    /// Whether to trust a heartbeat's claim that a recovery has dropped a node of this map. The sender must be a node
+    /// of this map at its known address. A process at another address may be running on a copy of that node's
+    /// directory, as when an operator rehearses a restore.
     package func isTrustedWitness(_ heartbeat: Heartbeat) -> Bool {
         guard let member = node(heartbeat.node), heartbeat.cluster == cluster else { return false }
         return member.name == heartbeat.name && member.peerAddress == heartbeat.peerAddress

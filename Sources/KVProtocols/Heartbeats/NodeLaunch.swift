@@ -1,5 +1,5 @@
-/// How a node is started. The cluster map includes this so that the advice for a node that is down can show the
-/// commands to run.
+/// How a node is started. The cluster map includes this so that, when a node is down, the controller can tell the
+/// operator which commands to run.
 package struct NodeLaunch: Hashable, Sendable, Codable {
     /// The absolute path of the data directory.
     package let directory: String

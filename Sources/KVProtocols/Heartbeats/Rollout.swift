@@ -8,7 +8,7 @@ package struct Rollout: Hashable, Sendable, Codable {
         package init(obstacle: String?) { self.obstacle = obstacle }
     }
 
-    /// The value of `next` for a node whose peers may restart in any order. The value is not a valid node name, so a
+    /// The value of `next` if any of the sender's peers may be restarted next. The value is not a valid node name, so a
     /// controller before release 0.5.0 finds no such node and checks only the sender's replicas.
     package static let anyNode: String = "*"
 

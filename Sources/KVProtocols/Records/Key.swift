@@ -8,7 +8,7 @@ public struct Key: Hashable, Comparable, Sendable, CustomStringConvertible {
 
     public let bytes: [UInt8]
     /// A hash of the bytes, cached because a key passes through many hash tables. A client can construct two keys with
-    /// the same hash, so the hash must not be used in place of the key. However, a client cannot construct enough
+    /// the same hash, so equal hashes must not be taken to mean equal keys. However, a client cannot construct enough
     /// collisions to slow down a table.
     package let cachedHash: UInt64
 
