@@ -6,7 +6,7 @@ public struct HTTPServerLimits: Hashable, Sendable {
     /// How long a connection stays open while the server waits for a request's bytes, or for the client to read the
     /// response.
     public var idleTimeout: Duration
-    /// How long a connection stays open between requests. Ignored if shorter than `idleTimeout`.
+    /// How long a connection stays open between requests. If this is shorter than `idleTimeout`, `idleTimeout` applies.
     public var keepAlive: Duration
     /// The timeout for receiving a body, which is extended by one second per 64 KiB received. A slower request fails
     /// with 408.
@@ -21,9 +21,11 @@ public struct HTTPServerLimits: Hashable, Sendable {
     /// How many bytes of a rejected body are read and discarded before the connection is closed, so that the client
     /// receives the response.
     public var maximumDiscardedLength: Int
-    /// The memory limit for large responses in flight, in bytes. Beyond it, large responses are rejected with 503.
+    /// The memory limit for all large responses in flight together, in bytes. Beyond it, large responses are rejected
+    /// with 503.
     public var maximumResponseBytes = MemoryBudget.defaultLimit
-    /// The memory limit for large request bodies, in bytes. Beyond it, large requests are rejected with 503.
+    /// The memory limit for all large request bodies together, in bytes. Beyond it, large requests are rejected with
+    /// 503.
     package var maximumRequestBytes = MemoryBudget.defaultLimit
 
     public init(

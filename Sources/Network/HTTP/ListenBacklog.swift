@@ -7,7 +7,7 @@ internal import NIOCore
 enum ListenBacklog {
     /// The total time that the clients in the backlog get to read the response, which directs them to another server.
     private static let timeout = TimeAmount.milliseconds(500)
-    /// How long TCP handshakes in progress may take to complete.
+    /// How long to wait for TCP handshakes that are in progress to complete.
     private static let handshakeMicroseconds: UInt32 = 100_000
 
     private static let queue = DispatchQueue(label: "kv.http.last-calls", attributes: .concurrent)

@@ -1,6 +1,6 @@
 /// Decodes percent escapes exactly once. Returns `nil` if a `%` is not followed by two hexadecimal digits. Nothing else
-/// is interpreted: dots, slashes and empty segments are preserved. `plusIsSpace` is for query strings as browsers
-/// encode them.
+/// is interpreted: dots, slashes and empty segments are preserved.
+/// - Parameter plusIsSpace: whether to decode `+` as a space, which is how browsers encode query strings.
 package func percentDecoded(_ text: Substring.UTF8View, plusIsSpace: Bool = false) -> [UInt8]? {
     let plain = text.withContiguousStorageIfAvailable { bytes -> [UInt8]? in
         bytes.contains { $0 == UInt8(ascii: "%") || $0 == UInt8(ascii: "+") } ? nil : Array(bytes)

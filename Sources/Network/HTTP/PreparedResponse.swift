@@ -33,8 +33,8 @@ package struct PreparedResponse: Sendable {
     package var body: [UInt8]
     /// A function that waits for the next part of a streamed body; `nil` if `body` is the last or only part.
     package var nextPart: (@Sendable () async -> (part: [UInt8], isLast: Bool))?
-    /// The reservation of a large body's memory in the server's memory budget. It is held until the connection has made
-    /// its own reservation for the body.
+    /// The reservation of a large body's memory in the server's memory budget. This response holds it until the
+    /// connection has made a separate reservation for the body.
     package var lease: MemoryLease?
 
     package init(

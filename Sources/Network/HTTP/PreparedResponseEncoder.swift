@@ -21,7 +21,8 @@ struct PreparedResponseEncoder {
         response.write(
             to: &sink, commonHeaderLines: dateHeader.headerLines, requestID: requestID, isHead: isHead,
             shouldClose: shouldClose)
-        // If the channel has not sent the previous response yet, this allocates new memory.
+        // If the channel has not sent the previous response yet, it still shares the buffer, so `clear` allocates new
+        // memory.
         buffer.clear(minimumCapacity: sink.count)
         sink.withBytes { _ = buffer.writeBytes($0) }
         guard max(estimatedBytes, sink.count) > Self.maximumReusedBytes else { return buffer }

@@ -83,8 +83,8 @@ package struct Problem: Error, Sendable {
         json.endArray()
     }
 
-    /// `detail` shortened to about 2 KiB, because it may quote the client's input. The middle is omitted, because the
-    /// end of a message states the fix.
+    /// `detail` shortened to about 2 KiB, because it may quote the client's input. The middle is omitted rather than
+    /// the end, which tells the client how to fix the error.
     private var shortenedDetail: String {
         guard detail.utf8.count > 2_048 else { return detail }
         return String(decoding: detail.utf8.prefix(1_536), as: UTF8.self) + "…"
@@ -108,7 +108,7 @@ extension Problem {
         Problem(.badRequest, code, detail)
     }
 
-    /// - Parameter hint: the fix, as a clause that follows a semicolon.
+    /// - Parameter hint: how to fix the error. It is appended to the message after a semicolon.
     package static func malformedJSON(_ error: JSONError, hint: String? = nil) -> Problem {
         let hint = hint.map { "; \($0)" } ?? ""
         return Problem(.badRequest, "malformed_json", "invalid JSON body at \(error)\(hint)")
@@ -165,9 +165,9 @@ extension Problem {
 }
 
 extension MemoryLease {
-    /// Reserves at least this many bytes in total.
-    /// - Throws: 503 `not_applied` if the budget is exhausted. Do not let this error fail a write that has already been
-    ///   submitted.
+    /// Grows this lease to at least this many bytes in total.
+    /// - Throws: 503 `not_applied` if the budget is exhausted. Do not report this error for a write that has already
+    ///   been submitted, because that write may be applied.
     package func require(_ bytes: Int) throws(Problem) {
         guard reserve(bytes) else { throw .responseMemoryExhausted }
     }

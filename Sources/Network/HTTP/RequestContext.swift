@@ -4,7 +4,8 @@ package import KVLimits
 package import KVSecurity
 package import NIOCore
 
-/// One request on the general path, which handles every request that no `FastPath` accepts. Confined to one task.
+/// One request on the general path, which runs in a task and handles every request that no `FastPath` accepts. Only
+/// that task may use the context.
 package struct RequestContext {
     package let method: HTTPRequest.Method
     package let headers: HTTPFields

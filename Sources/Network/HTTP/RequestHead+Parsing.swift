@@ -122,7 +122,8 @@ private struct HeadReader {
         if hasText(0, "HEAD ") { return (.head, 4) }
         if hasText(0, "DELETE ") { return (.delete, 6) }
         if hasText(0, "POST ") { return (.post, 4) }
-        // The method may still be incomplete. Treat it as GET, in order to wait for the rest of the head.
+        // The method may still be incomplete. Return GET as a placeholder. The request line is then incomplete too, so
+        // the caller waits for more bytes.
         guard bytes.count < 7, bytes.allSatisfy({ UInt8(ascii: "A")...UInt8(ascii: "Z") ~= $0 }) else {
             throw RequestHead.NeedsGeneralParser()
         }

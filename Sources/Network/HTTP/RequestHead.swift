@@ -1,7 +1,7 @@
 package import HTTPTypes
 package import KVSecurity
 
-/// The parts of a request's head that endpoints use, collected in one pass.
+/// The parts of a request's head (its request line and header fields) that endpoints use, collected in one pass.
 package struct RequestHead: Sendable {
     package let method: HTTPRequest.Method
     /// The path as it was sent, neither decoded nor normalised.

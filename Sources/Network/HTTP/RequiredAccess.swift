@@ -7,7 +7,7 @@ package enum RequiredAccess: Hashable, Sendable {
     /// No token is required. The health probes of container platforms send no token, and these routes reveal almost
     /// nothing.
     case unauthenticated
-    /// Read permission for GET and HEAD, and the given permission for other methods.
+    /// Requires read permission for GET and HEAD, and the permission `otherMethods` for all other methods.
     case read(otherMethods: Grant.Rights)
     /// Admin permission for every method.
     case admin

@@ -5,8 +5,8 @@ internal import NIOCore
 /// with an unsupported part before the endpoint runs. `QueryParameters` and `JSONScanner` do the same for query
 /// parameters and JSON fields.
 package struct RouteInputs: OptionSet, Sendable {
-    /// The inputs for each method of a route. The entry for `GET` also covers `HEAD`. The endpoint rejects unlisted
-    /// methods.
+    /// The inputs for each method of a route. The entry for `GET` also covers `HEAD`. For an unlisted method, the
+    /// server checks no inputs, and the endpoint rejects the request.
     package typealias Table = [HTTPRequest.Method: RouteInputs]
 
     package let rawValue: UInt8

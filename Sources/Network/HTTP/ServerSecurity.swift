@@ -10,7 +10,8 @@ public struct ServerSecurity: Sendable {
     public let access: AccessControl?
     package let audit = AuditTrail()
 
-    /// - Parameter access: the access control of a server without TLS.
+    /// Creates the settings of a server without TLS.
+    /// - Parameter access: the access control, or `nil` to permit every request.
     package init(access: AccessControl? = nil) {
         certificates = nil
         self.access = access

@@ -19,7 +19,8 @@ final class SharedServerState: Sendable {
     let readOnlyConnectionLimit: ConnectionLimit
     let clusterGuard: ClusterGuard
     let certificateGate: CertificateGate
-    /// Adds an audit record to the event log. Returns `false` if the record must be queued for a heartbeat instead.
+    /// Adds an audit record to the controller's event log. If it returns `false`, the caller must queue the record to
+    /// be sent with a heartbeat.
     let deliverAudit: @Sendable (AuditRecord) async -> Bool
     let requestIDs = RequestIDs()
     let dateHeader = DateHeaderCache()

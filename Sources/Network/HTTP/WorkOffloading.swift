@@ -1,5 +1,5 @@
-/// Keeps the parsing of large requests and the encoding of large responses off the event loop, which also runs the
-/// node's heartbeats and other clients.
+/// Keeps the parsing of large requests and the encoding of large responses off the event loop, which also handles the
+/// node's heartbeats and other clients' requests.
 package enum WorkOffloading {
     /// The minimum size, in bytes, for which work moves to another thread. For fewer bytes, switching threads would
     /// cost more than it saves.

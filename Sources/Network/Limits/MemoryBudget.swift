@@ -6,8 +6,8 @@ internal import Synchronization
 /// Reservations succeed until the limit is reached. Read-only tokens get only a share of the limit; see `PoolShares`.
 package final class MemoryBudget: Sendable {
     package static let defaultLimit = 256 << 20
-    /// The number of bytes of each lease that are not counted, so that small requests still work while large ones are
-    /// rejected. The connection limit bounds the total of these bytes.
+    /// The number of bytes of each lease that do not count against the budget, so that small requests still work while
+    /// large ones are rejected. The server's limit on connections bounds the total of these bytes.
     package static let exemptBytes = 64 << 10
     package static let exhaustedMessage = "the server has reached its memory limit for responses in flight; retry later"
 
@@ -53,7 +53,8 @@ public final class MemoryLease: Sendable {
 
     deinit { forceResize(to: 0) }
 
-    /// Whether a large reservation would succeed now. If not, the caller must reject its request.
+    /// Whether a large reservation would succeed now. If not, the budget counts a rejection, and the caller must reject
+    /// its request.
     package func hasSpace() -> Bool {
         budget.countIfRejected(budget.add(0, alreadyHeld: 0, for: readOnlyTokenName, isForced: false))
     }

@@ -12,9 +12,10 @@ package struct PoolShares: Sendable {
 
     package init(limit: Int) { self.limit = limit }
 
-    /// Whether the client may use more of the pool. Only the current usage is checked, so the last amount that is
-    /// admitted may exceed the client's share. A request of any size can therefore succeed.
-    /// - Parameter heldAmount: the amount that the same request already holds, which is not counted against it.
+    /// Whether the client may use more of the pool. Only the current usage is checked, not the amount that the client
+    /// will add. A request of any size can therefore succeed, and may take the client beyond its share.
+    /// - Parameter heldAmount: the amount that the same request already holds. It is subtracted from the usage for this
+    ///   check.
     package func admits(_ readOnlyTokenName: String?, holding heldAmount: Int = 0) -> Bool {
         let readOnlyLimit = limit - limit / 4
         guard let readOnlyTokenName else { return total - max(0, readOnlyTotal - readOnlyLimit) - heldAmount < limit }

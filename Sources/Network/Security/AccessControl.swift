@@ -80,6 +80,7 @@ public final class AccessControl: Sendable {
     package var tokenReport: TokenReport { sources.locked { $0.report } }
 
     /// Immediately applies the ledger with which the controller responded to `tokenReport`. Does no I/O.
+    /// - Parameter ledger: `nil` if the controller's response contained no ledger.
     package func receive(_ ledger: TokenLedger?) {
         guard let ledger else { return sources.locked { $0.receive(nil) } }
         update { $0.receive(ledger) }
@@ -90,14 +91,14 @@ public final class AccessControl: Sendable {
 
     /// Applies the revocations in another node's ledger. New tokens in that ledger are ignored, because only the
     /// controller can determine whether that node may add tokens.
-    /// - Parameter isVerified: whether that node is known to be a member. If not, its revocations only suspend the
-    ///   tokens in this process, until `endSuspensions` is called.
+    /// - Parameter isVerified: whether that node is known to belong to the cluster. If not, its revocations only
+    ///   suspend the tokens in this process, until `endSuspensions` is called.
     package func applyRevocations(of ledger: TokenLedger, isVerified: Bool) {
         update { $0.revoke(ledger.revoked, isVerified: isVerified) }
     }
 
-    /// Ends the temporary effect of unverified revocations. Call after `receive`, if the ledger came from a controller
-    /// that has received its members' heartbeats.
+    /// Accepts the tokens again that `applyRevocations` only suspended. Call this after `receive`, and only if the
+    /// ledger came from a controller that has received the nodes' heartbeats, and so knows their revocations.
     package func endSuspensions() {
         if sources.locked({ $0.hasSuspensions }) { update { $0.endSuspensions() } }
     }
@@ -172,8 +173,8 @@ public final class AccessControl: Sendable {
     /// The number of requests with an invalid token since startup.
     public var invalidTokenCount: UInt64 { state.locked { $0.totalFailures } }
 
-    /// Why the token file could not be reloaded; `nil` while the tokens in use are those of the file. Until a reload
-    /// succeeds, revoked tokens stay valid.
+    /// Why the last reload of the token file failed; `nil` if it did not fail. Until a reload succeeds, tokens that
+    /// were revoked in the file stay valid.
     public var reloadError: String? { state.locked { $0.reloadError } }
 
     /// Logs authentication failures at most once per window, however many there are.

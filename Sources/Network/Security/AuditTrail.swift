@@ -5,9 +5,9 @@ internal import Synchronization
 
 /// Logs the administrative and destructive actions of one process, and queues them for the controller's event log.
 package final class AuditTrail: Sendable {
-    /// The maximum number of queued records while no controller accepts them. When the queue is full, the oldest record
-    /// of a routine action (`AuditRecord.isRoutine`) is dropped, or else the oldest record. The dropped record's log
-    /// line remains.
+    /// The maximum number of records that wait in the queue for a controller to accept them. When the queue is full, it
+    /// drops the oldest record of a routine action (`AuditRecord.isRoutine`) or, if there is none, the oldest record.
+    /// The dropped record's log line remains.
     static let capacity = 1_000
 
     /// The metadata key of an audit record's ID. Only the log lines of audit records have this key.
@@ -21,7 +21,10 @@ package final class AuditTrail: Sendable {
 
     package init() {}
 
-    /// Writes the log line, whatever the logger's level, because the log is the permanent record.
+    /// Creates an audit record and logs it, whatever the logger's level, because only the log keeps it permanently.
+    /// - Parameters:
+    ///   - token: the name of the sender's token, not the secret.
+    ///   - via: the `host:port` of the process that forwarded the request.
     /// - Returns: the record, which the caller passes to the controller or to `enqueue`.
     package static func log(
         _ action: String, target: String, token: String?, client: String, via: String? = nil,

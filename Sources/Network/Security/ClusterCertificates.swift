@@ -8,9 +8,9 @@ internal import Synchronization
 
 /// One process's certificate, and the CA that issues the certificates of its cluster.
 ///
-/// The directory holds `ca.crt`, and this process's `NAME.crt` and `NAME.key`. A certificate from that CA proves a
-/// process's name, and the cluster map decides whether that process is a member. Renewed files are applied while the
-/// process runs: see `watchFiles`.
+/// They are loaded from a directory that holds `ca.crt`, and this process's `NAME.crt` and `NAME.key`. A certificate
+/// from that CA proves a process's name, and the cluster map decides whether that process belongs to the cluster.
+/// Renewed files are applied while the process runs: see `watchFiles`.
 public final class ClusterCertificates: Sendable {
     private static let pollInterval = Duration.seconds(2)
     private static let day: TimeInterval = 24 * 3_600
@@ -29,8 +29,8 @@ public final class ClusterCertificates: Sendable {
     /// The TLS configuration for clients of this cluster's HTTP servers. It presents this process's certificate, and
     /// requires the server's certificate to match the requested name or address.
     public var client: TLSConfiguration { files.locked { $0.httpClientConfiguration } }
-    /// The same configuration as `client` once renewed files have been loaded, and `nil` before that. An HTTP client
-    /// that was created with the original configuration must pass this value with each request.
+    /// The current TLS configuration for HTTP clients (`client`) if renewed files have been loaded, and otherwise
+    /// `nil`. An HTTP client that was created with the original configuration must pass this value with each request.
     public var renewedClient: TLSConfiguration? { renewalCount.load(ordering: .relaxed) == 0 ? nil : client }
     /// When this process's certificate expires.
     public var expiresAt: Date { files.locked { $0.expiresAt } }
@@ -69,8 +69,8 @@ public final class ClusterCertificates: Sendable {
     /// Watches the certificate files until cancelled. Applies renewed files to new connections within seconds, and
     /// warns daily if the certificate expires soon or has expired.
     ///
-    /// New files that peers would reject never replace files that peers accept. Such files are logged once, and
-    /// rechecked until they are valid.
+    /// If peers would reject the new files but accept the current ones, the current ones stay in use. The error is
+    /// logged once, and the new files are rechecked until they are valid.
     public func watchFiles(logger: Logger) async {
         var seen = (stamps: firstStamps, signals: ReloadSignal.count)
         var needsReload = false
@@ -207,11 +207,12 @@ public final class ClusterCertificates: Sendable {
 
     // MARK: Connections
 
-    /// Registers a connection. When a CA is removed, the registered connections that were authenticated by a
-    /// certificate are closed. Call this before creating the TLS handler.
+    /// Registers a connection. When a CA is removed from `ca.crt`, the registered connections that were authenticated
+    /// by a certificate are closed. Call this before creating the TLS handler.
+    /// - Parameter isPeer: whether the connection uses `peerHandler`, which always authenticates by certificate.
     package func track(_ channel: any Channel, isPeer: Bool) { connections.add(channel, isPeer: isPeer) }
 
-    /// Whether no CA has been removed since the call to `track`.
+    /// Whether the connection was registered with `track`, and no CA has been removed from `ca.crt` since then.
     package func isTrusted(_ channel: any Channel) -> Bool { connections.contains(channel) }
 
     /// The TLS handler for an HTTP server connection. Client certificates are optional.
@@ -240,8 +241,8 @@ extension Channel {
         }
     }
 
-    /// The names and the start of validity of the peer's certificate. The result has no names whenever `certifiedNames`
-    /// is empty. Call only on the channel's event loop.
+    /// Returns the process names in the peer's certificate, and the time at which it became valid. The names are the
+    /// same as `certifiedNames`, so they may be empty. Call only on the channel's event loop.
     package func credential() -> Credential {
         let certificate: NIOSSLCertificate? = try? pipeline.syncOperations.nioSSL_peerCertificate()
         return Credential(

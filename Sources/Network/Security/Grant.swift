@@ -46,8 +46,8 @@ public struct Grant: Hashable, Sendable {
         self.init(name: name, rights: rights, prefix: prefix, processes: .none)
     }
 
-    /// The grant of a cluster process whose certificate has these names. It may read the cluster's state, and act on
-    /// its own behalf.
+    /// The grant of a cluster process whose certificate has these names. The process may read the cluster's state, and
+    /// act as any of `names`, but not as another process.
     public static func process(_ names: [String]) -> Grant {
         Grant(name: names.first ?? "", rights: .read, prefix: [], processes: .named(names))
     }
@@ -58,7 +58,8 @@ public struct Grant: Hashable, Sendable {
     /// A grant that permits every request, for servers that require no tokens.
     public static let everything = Grant(name: "", rights: .admin, prefix: [], processes: .all)
 
-    /// Whether the grant covers the key `bytes`, or all keys with that prefix. O(prefix).
+    /// Whether the grant covers the key `bytes`. If `bytes` is a key prefix, whether the grant covers all keys that
+    /// begin with it. O(length of `prefix`).
     public func covers(_ bytes: some Sequence<UInt8>) -> Bool {
         prefix.isEmpty || bytes.starts(with: prefix)
     }
