@@ -10,7 +10,7 @@ final class NodeRunner: Sendable {
     /// the same time for requests in progress.
     private static let gracePeriod = Duration.seconds(10)
 
-    /// A service that returns when `signal` finishes, and thereby shuts its group down.
+    /// A service that returns when the `signal` stream finishes, and thereby shuts its `ServiceGroup` down gracefully.
     private struct ShutdownTrigger: Service {
         let signal: AsyncStream<Never>
 
@@ -47,7 +47,8 @@ final class NodeRunner: Sendable {
         let stopTask = Task.detached { [self] in
             for await _ in stopRequest {}
             await waitForLocksAndSessions()
-            // Cancel a node that is still waiting for its disk or its peers, because it has no leadership to transfer.
+            // A node without a listener is still waiting for its disk or its peers. Cancel it, because it has no
+            // leadership to transfer.
             if frontEnd.listener == nil { nodeTask.cancel() } else { trigger.finish() }
         }
         let result = await withTaskCancellationOrGracefulShutdownHandler {

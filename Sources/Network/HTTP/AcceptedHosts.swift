@@ -4,7 +4,8 @@
 public struct AcceptedHosts: Hashable, Sendable {
     private let names: Set<String>
 
-    /// - Parameter names: host names without a port, in any case, in addition to those that are always accepted.
+    /// - Parameter names: the host names to accept, without a port. Letter case is ignored. IP addresses, `localhost`
+    ///   and its subdomains, and names without a dot are always accepted.
     public init(_ names: some Sequence<String> = []) {
         self.names = Set(names.map { AcceptedHosts.normalized($0[...]) })
     }

@@ -41,10 +41,11 @@ package final class AuditedRequest {
     package let action: String
     /// The object of the action, as `name=value` pairs. An endpoint can add details that it has parsed from the body.
     package var target: String
-    /// Whether the request was forwarded to another process, which has responded and has therefore recorded the action.
+    /// Whether the request was forwarded to another process, and that process has responded. The other process records
+    /// the action, so this one does not.
     package var isForwarded = false
-    /// Whether the request repeats an earlier one, as a polling client does, and changed nothing. It is then not
-    /// recorded.
+    /// Whether the request only repeated an earlier one and changed nothing, as when a client polls. Such a request is
+    /// not recorded.
     package var isRepetition: Bool = false
     package private(set) var client = ""
     /// The address of the process that forwarded the request; `nil` if the request came directly from the client.
@@ -73,8 +74,8 @@ package final class AuditedRequest {
         } else {
             if path == "/keys", isSet("dry_run") { return nil }
             hasCursor = path == "/keys" && parameters["cursor", default: ""] != ""
-            // A snapshot restore sends one such request for each partition, starting with partition 0, to raise the
-            // lower bound for new versions (the version floor). Audit only the first request.
+            // A snapshot restore raises the lower bound for new versions (the version floor) with one request for each
+            // partition, starting with partition 0. Audit only the first request.
             if path == "/restore/floor", parameters["partition"].flatMap({ Int($0) }) != 0 { return nil }
             let call = "\(method.rawValue) \(path)"
             let report: String? =
@@ -91,8 +92,8 @@ package final class AuditedRequest {
         prefix = parameters["prefix"]
     }
 
-    /// Determines the client's address. With security enabled, `clientHeader` is trusted only if a cluster member sent
-    /// it.
+    /// Determines the client's address. With security enabled, `clientHeader` is trusted only if the sender's
+    /// certificate belongs to a node or controller of this cluster.
     func identifyClient(_ request: RequestContext, over channel: any Channel, _ serverState: SharedServerState)
         async throws
     {
@@ -154,8 +155,8 @@ package final class AuditedRequest {
     /// The outcome to record after `error`; `nil` if the request had no effect.
     private func outcome(after error: any Error) -> AuditRecord.Outcome? {
         guard let problem = error as? Problem, problem.outcome != .unknown else { return .unknown }
-        // A token that is limited to a prefix may not raise the version floor, but the client continues its restore
-        // after that rejection.
+        // A token that is limited to a prefix may not raise the version floor. The client continues its restore after
+        // that rejection, so the restore is recorded as started.
         return action == "snapshot.restore" && problem.status == .forbidden ? .started : nil
     }
 

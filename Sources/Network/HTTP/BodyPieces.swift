@@ -4,7 +4,7 @@ package import NIOCore
 /// Splits a large response body into pieces. Copying or encrypting the body in one step would stall the event loop, so
 /// each piece is written only after the socket has accepted the previous piece.
 enum BodyPieces {
-    /// The maximum size of a piece, in bytes. A value of the default maximum size fits into one piece.
+    /// The maximum size of a piece, in bytes. A stored value within the default size limit fits into one piece.
     static let maximumLength: Int = 2 << 20
 
     static func range(at offset: Int, of count: Int) -> Range<Int> { offset..<min(offset + maximumLength, count) }

@@ -53,9 +53,11 @@ package final class BodyReader {
         return body
     }
 
-    /// Reads the body, and charges each part to the memory budget before keeping it and reading the next. Charging the
-    /// declared length would let a sender hold the budget without sending anything. Waiting for memory would leave
-    /// uncounted parts buffered in the connection.
+    /// Reads the body, and charges each part to the memory budget before keeping it and reading the next.
+    ///
+    /// The declared length is not charged in advance, because a sender could then hold the budget without sending
+    /// anything. This method also does not wait for memory, because uncounted parts would meanwhile stay buffered in
+    /// the connection.
     /// - Returns: `nil` if the budget is exhausted.
     private func collectWithinBudget(upTo limit: Int) async throws -> ByteBuffer? {
         func charge(_ bytes: Int) throws -> Bool {

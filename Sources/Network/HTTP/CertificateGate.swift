@@ -5,8 +5,9 @@ internal import KVSystem
 internal import NIOCore
 internal import Synchronization
 
-/// Checks that a request's client certificate belongs to a current cluster member (its `Standing`). The check runs
-/// before the request's route, and is repeated while the connection stays open.
+/// Checks that a request's client certificate belongs to a current node or controller of the cluster. Its `Standing` is
+/// then `.member`, which is unrelated to the members of a partition. The check runs before the request's route, and is
+/// repeated while the connection stays open.
 package final class CertificateGate: Sendable {
     /// An exemption that a server grants to a request whose certificate does not belong to a cluster member: the
     /// request is allowed, or gets a fixed response.
@@ -49,8 +50,8 @@ package final class CertificateGate: Sendable {
                     + "joined; use the node's current certificate, or renew it with `kv security init --renew`")
         }
         request.certificateStart = presented.validFrom
-        // Skip the membership check for requests between the cluster's processes, such as heartbeats. The controller
-        // applies the same rule to them, and has newer information than this server's map.
+        // Do not require the sender to be in this server's map if the request is between the cluster's processes, such
+        // as a heartbeat. The controller checks the sender of such a request itself, and has newer information.
         if access == .clusterProcess { return nil }
         if standing.permits(.participate) {
             closeOnRemoval(channel, presented, certificates)

@@ -43,7 +43,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private var hasSentRejection = false
     /// Whether the connection closes as soon as the pending output has been sent. No more input is read.
     private(set) var isClosing = false
-    /// Whether bytes have arrived since the last response, which means that a request has begun.
+    /// Whether bytes have arrived since the last response, which means that a request has begun. It starts as `true`,
+    /// so that a new connection does not get the longer timeout that applies between requests.
     private var hasRequestBegun = true
     /// Whether the client uses HTTP/1.0, which has no chunked encoding, so closing the connection ends the body.
     private var isHTTP10Client = false
@@ -99,9 +100,9 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
 
     // MARK: - Timeouts
 
-    /// The time after which an inactive connection is closed. Proxies and clients keep a connection open for their next
-    /// request, which fails if the server closes the connection at that moment. The timeout is therefore longer between
-    /// requests, so that the client usually closes first.
+    /// The time after which an inactive connection is closed. The timeout is longer between requests, so that the
+    /// client usually closes first. Proxies and clients keep a connection open for their next request, and that request
+    /// fails if the server closes the connection just as it is sent.
     private var currentIdleTimeout: TimeAmount {
         let limit = serverState.limits.idleTimeout
         if isClosing { return TimeAmount(min(limit, ConnectionGuard.closingTimeout)) }
@@ -212,8 +213,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     /// Closes a connection that has no outstanding response. The client may be sending a request at this moment, so
-    /// `problem` is sent in advance as a `not_applied` response, and further input is discarded. The output is closed
-    /// before the input, because a TCP reset could discard that response (RFC 9112, 9.6).
+    /// `problem` is sent as a `not_applied` response without waiting for that request, and further input is discarded.
+    /// The output is closed before the input, because a TCP reset could discard that response (RFC 9112, 9.6).
     private func closeWithRejection(_ problem: Problem, _ context: ChannelHandlerContext) {
         guard !isClosing, let encoderContext else { return }
         isClosing = true

@@ -85,7 +85,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         completion = { _ in }
     }
 
-    /// The memory in bytes that the waiting requests use.
+    /// The capacity of the buffer for unprocessed input, in bytes.
     var bufferCapacity: Int { inputBuffer.capacity }
 
     // MARK: - Inbound

@@ -63,7 +63,7 @@ package struct HTTPServer: Service {
         // server alive until then. Wait for that task, because the caller is about to shut the loop down.
         let deadline = ContinuousClock.now + .seconds(1)
         while server != nil, ContinuousClock.now < deadline {
-            // Without a graceful shutdown there is no such task, so a cancelled caller need not wait.
+            // A cancelled caller need not wait, because only a graceful shutdown starts Hummingbird's shutdown task.
             do { try await Task.sleep(for: .milliseconds(1)) } catch { return }
         }
     }
@@ -144,8 +144,8 @@ package struct HTTPServer: Service {
 
     private func respond(_ request: inout RequestContext, _ route: Route, _ channel: any Channel) async -> Response {
         do {
-            // Check the cluster ID first. A client that has reached the wrong cluster would assume that any other
-            // rejection came from the right one.
+            // Check the cluster ID first. If a client that has reached the wrong cluster got any other rejection, it
+            // would assume that its own cluster had sent it.
             try await serverState.clusterGuard.check(request.headers[.kvClusterID])
             try OriginGuard.check(request, serverState.hosts)
             try request.requirePlainBody()
