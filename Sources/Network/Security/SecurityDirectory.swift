@@ -10,7 +10,8 @@ import NIOSSL
 /// `ca.crt` and `ca.key` are the CA, `NAME.crt` and `NAME.key` belong to each process, `tokens.json` is a `TokenFile`,
 /// and `admin.token` holds the first token.
 public struct SecurityDirectory: Sendable {
-    /// A node or a separate controller, each of which has its own certificate.
+    /// A process that has its own certificate: a node, or a controller that runs separately from the nodes. Unrelated
+    /// to the members of a partition.
     public struct Member: Sendable {
         public let name: String
         /// The host names and addresses at which the process can be reached.
@@ -82,8 +83,8 @@ public struct SecurityDirectory: Sendable {
         try write(read("ca.new.crt") + old, to: "ca.crt")
     }
 
-    /// Keeps only the first CA in `ca.crt`.
-    /// - Throws: if that CA has not signed the certificate of one of the processes.
+    /// Keeps only the first CA in `ca.crt`, which is the one that signs new certificates.
+    /// - Throws: if any of the named processes has a certificate that this CA did not sign.
     package func removeOldCAs(members: [String]) throws(SecurityError) {
         defer { remove("ca.new.crt") }
         try openssl.runChecked(["x509", "-in", "ca.crt", "-out", "ca.new.crt"])
@@ -136,9 +137,9 @@ public struct SecurityDirectory: Sendable {
 
     /// The validity period of a new certificate, in seconds since 1970.
     ///
-    /// A replacement is backdated no further than the start of the certificate in `file`. A cluster rejects a node's
-    /// certificate if it starts before the one with which the node joined, and that earlier certificate might not have
-    /// been backdated. See `Credential.standing`.
+    /// If the new certificate replaces the one in `file`, it is backdated no further than that certificate's start
+    /// date. The reason is that a cluster rejects a node's certificate if it starts before the certificate with which
+    /// the node joined, which might not have been backdated. See `Credential.standing`.
     private func validity(days: Int, replacing file: String? = nil) -> ClosedRange<Int> {
         let now = Int(Date().timeIntervalSince1970)
         // If the file is missing or corrupt, there is no previous start date to respect.

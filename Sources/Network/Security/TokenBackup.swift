@@ -33,8 +33,8 @@ extension TokenFile {
 
     /// Adds a backup's tokens and revocations, and removes the entries that are revoked.
     /// - Parameter existing: the tokens and revocations that this file and this machine's processes already have.
-    /// - Returns: the names of the backup's valid tokens that were skipped, because a file holds only one token per
-    ///   name.
+    /// - Returns: the names of the backup's unrevoked tokens that were skipped because the file already has a different
+    ///   token with the same name.
     package mutating func restore(_ backup: TokenLedger, existing: TokenLedger) -> [String] {
         let (merged, backupHashes) = (existing.merging(backup), Set(backup.tokens.map(\.sha256)))
         let revokedFingerprints = Set(merged.revoked)

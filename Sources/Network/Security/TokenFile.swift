@@ -30,7 +30,8 @@ public struct TokenFile: Sendable {
     public internal(set) var entries: [Entry]
     /// The fingerprints of the tokens that were removed or replaced.
     var revoked: [String] = []
-    /// When `write` last wrote the file, in milliseconds since 1970; `nil` if another program created it.
+    /// When `write` last wrote the file, in milliseconds since 1970, as recorded in the file's content; `nil` if
+    /// another program created the file.
     private(set) var modifiedAt: UInt64?
 
     public init(_ entries: [Entry] = []) { self.entries = entries }

@@ -4,8 +4,8 @@ internal import KVProtocols
 /// has received the cluster's `TokenLedger`, they are the tokens in its replica of that ledger.
 struct TokenSources {
     /// A process regularly sends the controller a `TokenReport` about its ledger. While those reports fail, the whole
-    /// ledger is attached to only one report in this many. A ledger can be large, so it must not delay an election or
-    /// accompany every retry.
+    /// ledger is attached once per this many failures. A ledger can be large, so sending it with every retry could
+    /// delay an election.
     private static let failedReportsPerLedgerResend = 8
 
     private(set) var file: TokenFile
@@ -14,8 +14,8 @@ struct TokenSources {
     /// Whether the replica has tokens or revocations that the controller's last ledger lacked.
     private var isAheadOfController = false
     private var failedReportCount = 0
-    /// The fingerprints of tokens that were reported as revoked by a node that is not known to be a member of the
-    /// cluster. This process rejects those tokens until `endSuspensions`, but never saves or reports the fingerprints.
+    /// The fingerprints of tokens that were reported as revoked by a node that is not known to belong to the cluster.
+    /// This process rejects those tokens until `endSuspensions`, but never saves or reports the fingerprints.
     private var suspendedFingerprints: Set<String> = []
 
     init(file: TokenFile) { self.file = file }
@@ -67,8 +67,9 @@ struct TokenSources {
 
     mutating func recordFailedReport() { failedReportCount += 1 }
 
-    /// Revokes the tokens, or only suspends them if the node that sent the fingerprints is not verified as a member of
-    /// the cluster. Ignores unknown fingerprints, so that a sender cannot fill the ledger.
+    /// Revokes the tokens with these fingerprints. If the node that sent them is not verified to belong to the cluster,
+    /// the tokens are only suspended (see `suspendedFingerprints`). Ignores unknown fingerprints, so that a sender
+    /// cannot fill the ledger.
     mutating func revoke(_ fingerprints: [String], isVerified: Bool) {
         let valid = Set(unrevokedEntries.map(\.token.fingerprint)).intersection(fingerprints)
         guard isVerified else { return suspendedFingerprints.formUnion(valid) }

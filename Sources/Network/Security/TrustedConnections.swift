@@ -22,8 +22,8 @@ final class TrustedConnections: Sendable {
     /// Empties this set, and closes every connection that was authenticated by a certificate. All must be closed,
     /// because the TLS library does not report which CA verified a connection.
     ///
-    /// A connection whose handshake is in progress has no certificate yet and stays open. Request handlers must
-    /// therefore check `contains`.
+    /// A client connection whose handshake is in progress has no certificate yet and stays open. Request handlers must
+    /// therefore call `contains` to check that their connection is still trusted.
     func distrustAll() {
         for entry in entries.locked({ exchange(&$0, with: [:]) }).values {
             entry.channel.eventLoop.execute {

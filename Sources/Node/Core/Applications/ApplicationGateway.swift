@@ -25,8 +25,9 @@ package protocol ApplicationGateway: Sendable {
     /// Returns the number of replicas and the write quorum of the key's partition; `nil` without a cluster map.
     func replication(at key: Key) async -> (replicas: Int, writeQuorum: Int)?
 
-    /// Checks whether this node is cut off: it has lacked the cluster map, or the links to too many replicas of the
-    /// key's partition, for longer than a node takes to start. `completion` may run on any thread.
+    /// Checks whether this node is cut off. That is the case if, for longer than a node takes to start, it has had no
+    /// cluster map or has been unable to reach a write quorum of the key's partition. `completion` may run on any
+    /// thread.
     func checkIfCutOff(fromReplicasOf key: Key, completion: @escaping @Sendable (_ isCutOff: Bool) -> Void)
 }
 

@@ -6,10 +6,12 @@ import KVSystem
 /// A thread for the long-running work of a `PartitionApplication`. Only the node's core (its event loop) may access the
 /// storage, so each read is a round trip to the core.
 final class ApplicationWorker: PartitionReader, Sendable {
-    /// A function that runs a closure in a turn of the core. The closure receives `nil` if the core has stopped.
+    /// A function that schedules a closure to run on the core's event loop. The closure receives `nil` if the core has
+    /// stopped.
     typealias Mailbox = @Sendable (@escaping @Sendable (NodeCore?) -> Void) -> Void
 
-    /// `@unchecked Sendable`: `ApplicationHost.offload` hands the closures' state to one thread at a time.
+    /// `@unchecked Sendable` is safe because callers of `ApplicationHost.offload` must not touch the state that `work`
+    /// uses until `completion` runs.
     private struct Job: @unchecked Sendable {
         let id: UInt64
         let work: (any PartitionReader) -> Void

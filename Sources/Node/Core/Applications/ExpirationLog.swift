@@ -2,8 +2,8 @@ import KVProtocols
 import KVReplication
 
 /// Buffers the expirations of keys that start with a hash tag, until a `PartitionApplication`, such as a Redis
-/// database, takes them. The buffer is needed because the application may start shortly after this node becomes the
-/// leader. Times are monotonic milliseconds.
+/// database, takes them. The buffer is needed because keys can expire after this node becomes the leader but before the
+/// application starts. Times are monotonic milliseconds.
 final class ExpirationLog {
     static let retention: UInt64 = 5_000
 

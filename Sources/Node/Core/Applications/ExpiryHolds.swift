@@ -2,8 +2,10 @@ import KVProtocols
 import KVReplication
 
 /// The key prefixes whose expiry a `PartitionApplication` has delayed, so that the keys it has read do not expire
-/// before its transaction compares them. For the replication protocol this is equivalent to a slow clock. That is safe,
-/// because a key that was reported as expired already has a tombstone. Times are in milliseconds since 1970.
+/// before its transaction compares them.
+///
+/// For the replication protocol, a hold is equivalent to a slow clock. A hold cannot revive a key that was already
+/// reported as expired, because such a key has a tombstone. Times are in milliseconds since 1970.
 struct ExpiryHolds {
     static let maximumHoldMilliseconds: UInt64 = 5_000
 

@@ -46,7 +46,7 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
         !hasEnded && replicas[partition]?.leadingBallot == ballot && context.storage.failure == nil
     }
 
-    /// Delays a planned leadership transfer while the application requests it, for at most `maximumDelayMilliseconds`.
+    /// Delays a planned leadership transfer while `isRequested` is `true`, for at most `maximumDelayMilliseconds`.
     func delayLeadershipTransfer(_ isRequested: Bool) {
         guard isRequested || isDelayingTransfer, isCurrent, let replica = replicas[partition] else { return }
         // Reject the application's queued operations now. The state machine would also reject them, but only after a
@@ -123,7 +123,8 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
     func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) -> () -> Void {
         if worker == nil, !hasEnded, let mailbox { startWorker(mailbox) }
         guard let worker else {
-            // Only a simulation has no mailbox. On a server, the work would block the event loop.
+            // Only a simulation has no mailbox, and runs the work inline. A server whose worker thread failed to start
+            // skips the work, which would block the event loop.
             if mailbox == nil { work(self) }
             completion()
             return {}

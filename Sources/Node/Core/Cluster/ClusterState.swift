@@ -93,9 +93,9 @@ final class ClusterState {
         context.save(lastServed, as: Self.lastServedMetadataKey)
     }
 
-    /// Stores the first report that a recovery has dropped this node from the cluster. Returns whether the report is
-    /// new.
-    /// - Parameter witness: the member that reported the recovery; `nil` for a separate controller.
+    /// Stores a report that a recovery has dropped this node from the cluster. A later report replaces one that still
+    /// applies only if it is the first with `wasServing` set. Returns whether the report was stored.
+    /// - Parameter witness: the node that reported the recovery; `nil` if a separate controller reported it.
     func recordDrop(by witness: NodeID?, wasServing: Bool) -> Bool {
         let evidence = LeftBehind(node: me, witness: witness, mapEpoch: map?.epoch ?? 0, wasServing: wasServing)
         guard applicableDropEvidence == nil || wasServing && applicableDropEvidence?.wasServing == false,

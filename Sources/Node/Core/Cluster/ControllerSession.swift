@@ -3,8 +3,8 @@ import KVStorage
 import KVSystem
 import Synchronization
 
-/// The state of a node's relationship with its controller: whether the node trusts the controller, and which reports
-/// the node must send in addition to statistics. Heartbeats update this state, and the node's status reads it.
+/// The state of a node's relationship with its controller: whether the node trusts the controller, and which occasional
+/// reports the next heartbeat must carry. Heartbeats update this state, and the node's status reads it.
 final class ControllerSession: Sendable {
     private struct State {
         var trust = ControllerTrust()
@@ -15,7 +15,7 @@ final class ControllerSession: Sendable {
         /// The ID of the controller that must be sent this node's `Holdings`; 0 means the next controller that
         /// responds.
         var holdingsRecipient: UInt64?
-        /// The ID of the last controller that was sent the holdings without requesting them.
+        /// The ID of the last controller that was sent the holdings although it had not requested them.
         var lastHoldingsRecipient: UInt64?
         var cachedChecksum: (cluster: UInt64, epoch: UInt64, value: UInt32)?
         var oldDataPaths: [String]?
@@ -74,9 +74,9 @@ final class ControllerSession: Sendable {
     /// When this is not `nil`, the next heartbeat carries them.
     var holdingsRecipient: UInt64? { state.locked { $0.holdingsRecipient } }
 
-    /// Makes the next heartbeat carry this node's holdings.
-    /// - Parameter controller: 0 if the controller requested the holdings. Otherwise the ID of a controller that did
-    ///   not request them, and is sent them only once.
+    /// Makes the next heartbeat carry this node's `Holdings`.
+    /// - Parameter controller: 0 if the controller requested the holdings. To send them unrequested, pass the
+    ///   controller's ID; the call then does nothing if they were already delivered to that controller.
     func scheduleHoldings(to controller: UInt64 = 0) {
         state.locked { state in
             guard controller == 0 || state.lastHoldingsRecipient != controller else { return }
@@ -104,8 +104,8 @@ final class ControllerSession: Sendable {
         }
     }
 
-    /// Returns the directories with this node's earlier data, which were moved aside when the node restarted as a new
-    /// member; `nil` once an operator has removed them all. Reads the disk at most every 10 seconds.
+    /// Returns the directories with this node's earlier data, which were moved aside when the node rejoined the cluster
+    /// under a new ID; `nil` if there are none. Reads the disk at most every 10 seconds.
     func oldDataDirectories(now: UInt64) -> [String]? {
         let cached = state.locked { state -> [String]? in
             if state.oldDataPaths != nil, now < state.oldDataCheckedAt + Self.oldDataCheckIntervalMilliseconds {
@@ -131,16 +131,16 @@ final class ControllerSession: Sendable {
         }
     }
 
-    /// Records that the controller has replaced this node with a new member. The node then moves its data aside and
-    /// restarts as that member.
+    /// Records that the controller has assigned this node a new ID. The node then moves its data aside and restarts
+    /// with an empty data directory.
     func requireRejoin(because reason: String) { state.locked { $0.rejoinReason = reason } }
 }
 
-/// Thrown by `Node.run` if the controller has made the node a new member while it holds data. The caller moves the data
-/// aside (`DataDirectory.setAside`) and restarts the node. The node has stopped cleanly and released its data
+/// Thrown by `Node.run` if the controller has assigned the node a new ID while the node holds data. The caller moves
+/// the data aside (`DataDirectory.setAside`) and restarts the node. The node has stopped cleanly and released its data
 /// directory.
 public struct NodeReplaced: Error, Hashable, Sendable, CustomStringConvertible {
-    /// Why the controller made the node a new member.
+    /// Why the controller assigned the node a new ID.
     public var reason: String
 
     public var description: String { "the node is rejoining with an empty data directory: \(reason)" }

@@ -23,10 +23,10 @@ struct ControllerTrust: Sendable {
     private(set) var hasTwoControllers = false
     private var newestElected: (ballot: Ballot, at: UInt64)?
 
-    /// Records the ballot of an embedded controller, and returns whether no newer controller is known. Ballots order
-    /// embedded controllers, so responses from two of them are not a conflict. The newest ballot is forgotten after
-    /// `silenceTimeoutMilliseconds`, because ballots go back if the nodes that elect the controller are restored from
-    /// copies of their data directories.
+    /// Records the ballot of an embedded controller, and returns whether to accept its reply: `false` if a controller
+    /// with a higher ballot has responded recently. Ballots order embedded controllers, so responses from two of them
+    /// are not a conflict. The highest ballot is forgotten after `silenceTimeoutMilliseconds`, because ballots decrease
+    /// if the nodes that elect the controller are restored from copies of their data directories.
     mutating func acceptBallot(_ ballot: Ballot, now: UInt64) -> Bool {
         if let newestElected, ballot < newestElected.ballot, now < newestElected.at + Self.silenceTimeoutMilliseconds {
             return false

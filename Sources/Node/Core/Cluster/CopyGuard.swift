@@ -2,8 +2,9 @@ import KVProtocols
 import KVSystem
 import Synchronization
 
-/// Tracks whether this process is confirmed to be the real node, or may be running on a copy of the data directory of a
-/// node that is still running (docs/maintainers/protocol.md, "Copies").
+/// Detects a process that runs on a copy of the data directory of a node that is still running. Tracks whether this
+/// process is confirmed to be the real node, is known to be such a copy, or neither (docs/maintainers/protocol.md,
+/// "Copies").
 final class CopyGuard: Sendable {
     private struct State {
         var isConfirmed: Bool = false
@@ -34,7 +35,8 @@ final class CopyGuard: Sendable {
     /// - Returns: the identity to present to peers, if it changes. The links are suspended by presenting an identity
     ///   whose cluster ID is 0.
     func updateLinkIdentity(_ identity: NodeIdentity, after reply: HeartbeatReply?) -> NodeIdentity? {
-        // A reply in which another node only relays the map does not show whether there is a controller.
+        // Change nothing if another node only relayed the map, because such a reply does not show whether a controller
+        // is running.
         if let reply, reply.isRelay == true, reply.controller == nil { return nil }
         return state.locked { state in
             let shouldSuspend: Bool = state.isCopy || reply?.suspendsLinks == true && reply?.cluster == identity.cluster

@@ -84,8 +84,8 @@ struct HeartbeatExchange: Sendable {
         let cluster = core.cluster
         if copyGuard.isCopy { return .ignored }
         if reply.isRelay == true { return reply.cluster == cluster.identity.cluster ? .accepted : .ignored }
-        // A node that was removed from the cluster can run a recovery of its own. That recovery must not stop this
-        // node.
+        // Ignore a claim that this node was dropped if it comes from a controller on a node outside the map. A node
+        // that was removed from the cluster can run a recovery of its own, which must not stop this node.
         if reply.isDropped == true, let controllerNode = reply.ballot?.node, cluster.map?.node(controllerNode) == nil {
             return .ignored
         }
@@ -103,7 +103,8 @@ struct HeartbeatExchange: Sendable {
             if cluster.isFenceDurable { session.scheduleHoldings() }
             return .wait(Self.recoveryIntervalMilliseconds)
         }
-        // A controller that is unaware of a recovery learns from the holdings why its maps are rejected.
+        // This controller's map predates a recovery, so the node rejects it. Send the holdings, from which the
+        // controller learns about the recovery.
         if let epoch = reply.mapEpoch, epoch < cluster.fence, let controllerID = reply.controller {
             session.scheduleHoldings(to: controllerID)
         }
@@ -137,8 +138,8 @@ struct HeartbeatExchange: Sendable {
             return .wait(reply.nextMilliseconds)
         case .newIdentity:
             guard !Self.holdsRecords(core) else {
-                // This data may be the last intact replica, so the node restarts in an empty directory next to the old
-                // data.
+                // This node's data may include the last intact replica of a partition. The node therefore keeps the
+                // data, moves it aside, and restarts with an empty data directory.
                 session.requireRejoin(because: reply.reason)
                 return .replaced
             }

@@ -6,8 +6,9 @@ import KVPeers
 
 extension NodeStorage {
     /// Loads the node's metadata and commits a higher boot counter, which must be durable before any peer sees it.
-    /// - Parameter newIncarnation: a random number above 0. It identifies this start. If the data directory is new, it
-    ///   also becomes the directory's ID (`NodeIdentity.incarnation`).
+    /// - Parameter newIncarnation: a random number above 0 that identifies this start of the node in its
+    ///   `JournalHistory`. Only if the data directory is new does it also become the incarnation
+    ///   (`NodeIdentity.incarnation`), which is the directory's ID.
     /// - Throws: `.foreign` for another node's directory, `.damaged`, and the backend's errors.
     func boot(_ settings: NodeSettings, newIncarnation: UInt64) throws -> ClusterState.Stored {
         try checkMetadata(partitions: settings.partitions)

@@ -14,8 +14,8 @@ struct CoreReporter {
         core.disk.monitor.checkReserves(missingBytes: statistics?.missingReserveBytes ?? 0)
         // An idle node calls its backend only for statistics, so only that call can reveal an outage.
         let outage: StorageError? = statisticsFailure?.isTemporary == true ? statisticsFailure : nil
-        // During an outage, a leader also fetches unreadable records from its peers. Those records are not reported as
-        // corrupt.
+        // The state machine's count includes the records that a leader fetches from its peers because a backend outage
+        // makes them unreadable. Those records are not corrupt, so ignore that count during an outage.
         let corruptRecordCount: Int = allReplicas.reduce(0) {
             $0 + max($1.store.corruptKeys.keys.count, outage == nil ? $1.machine.corruptCount : 0)
         }

@@ -4,7 +4,8 @@ import Logging
 
 /// Detects stalls of the node's disk, and logs when its storage degrades or recovers.
 final class DiskMonitor {
-    /// How long a disk space reserve may be missing, for example after a start, before a warning is logged.
+    /// How long the disk space that is reserved for a full disk may be incomplete, for example after a start, before a
+    /// warning is logged.
     private static let reserveGraceMilliseconds: UInt64 = 30_000
 
     private let context: CoreContext
@@ -13,7 +14,8 @@ final class DiskMonitor {
     private var stallDetector = JournalStallDetector()
     private var isDegradationLogged = false
     private var isReaderThreadFailureLogged = false
-    /// When to log that a reserve is missing; `nil` if none is missing, and `.max` once the warning has been logged.
+    /// When to warn that the reserved disk space is incomplete; `nil` if it is complete, and `.max` once the warning
+    /// has been logged.
     private var reserveWarningAt: UInt64?
 
     init(context: CoreContext, probe: DiskProbe?) {
