@@ -4,7 +4,7 @@ import KVStorage
 import KVPeers
 import Logging
 
-/// Reads that bypass the state machines: listings, and this replica's own record of a key.
+/// Reads that bypass the state machines: listings, and the local replica's record of a key.
 ///
 /// A read that misses the cache keeps no partial result. It restarts when its fetches have finished, so that it sees
 /// the store at a single point in time.
@@ -28,13 +28,13 @@ final class LocalReads {
         }
     }
 
-    /// A read blocks the event loop instead of waiting for a prefetch if this many reads are already waiting, or after
-    /// `maximumAttempts` attempts.
+    /// Normally, a read that misses the cache waits for a prefetch. It blocks the event loop instead if this many reads
+    /// are already waiting, or if it has reached `maximumAttempts` attempts.
     private static let maximumWaiting = 1_024
     private static let maximumAttempts = 64
 
-    /// Once a turn has taken this long, further pages wait for the next turn, so that heartbeats can be handled between
-    /// pages.
+    /// Once a turn of the event loop has taken this long, further page requests wait for the next turn, so that
+    /// heartbeats can be handled between pages.
     private static let pageBudgetMilliseconds: UInt64 = 20
 
     private let context: CoreContext

@@ -15,8 +15,8 @@ final class OperationRunner {
     private static let expiryTimeoutMilliseconds: UInt64 = 5_000
     /// This many milliseconds after the last client operation, background work is assumed to delay no client.
     private static let clientIdleMilliseconds: UInt64 = 500
-    /// How long a write of a partition's application (such as Redis) may wait for a flush. It is limited because the
-    /// application's other requests, including its deletes, queue behind the write.
+    /// How long a write by a partition's application (such as Redis) may wait for the write buffer to be flushed. The
+    /// wait is limited because the application's other requests, including its deletes, queue behind the write.
     private static let applicationFlushMilliseconds: UInt64 = 1_000
 
     let outcomeMonitor: OutcomeMonitor
@@ -31,7 +31,7 @@ final class OperationRunner {
     /// The keys from the expiry queue that are being deleted.
     private var deletingFromQueue: Set<Key> = []
     /// The keys from the expiry search that are being deleted. They are counted separately, so that the search's
-    /// backlog does not delay the queue.
+    /// backlog does not delay the deletes from the expiry queue.
     private var deletingFromSearch: Set<Key> = []
     /// The rejection that all further operations receive during a shutdown.
     private var shutdownRejection: OperationRejection?
@@ -61,7 +61,8 @@ final class OperationRunner {
         router.invalidateLeader(node, partition, in: self)
     }
     func recordClientTraffic() { lastClientTrafficAt = now }
-    /// Whether the cluster can store a `ReclaimNote`, an application's list of records to delete, on a full disk.
+    /// Whether the cluster can store a `ReclaimNote` even on a full disk. Such a note is an application's list of
+    /// records to delete.
     var supportsReclaimNotes: Bool { disk.supportsReclaimNotes }
     var level: Int { cluster.level }
     func rejectNewOperations(with rejection: OperationRejection) { shutdownRejection = rejection }
@@ -72,9 +73,9 @@ final class OperationRunner {
             && replicas[partition].map { disk.lacksQuorumWithSpace(in: $0.machine.state.membership) } == true
     }
 
-    /// Returns the partitions in which a pending write may still renew one of the `expired` keys, because the write
-    /// arrived before the key expired. A write evaluates expiry at its arrival time, so it may still find the key. In
-    /// that case a listing must not report the key as absent.
+    /// Returns the partitions in which a pending write may still renew one of the `expired` keys. A write evaluates
+    /// expiry at its arrival time, so a write that arrived before the key expired may still find the key. A listing
+    /// must not report such a key as absent.
     /// - Parameter expired: the expiry time of each key, in milliseconds since 1970.
     func partitions(withWritesThatMayRenew expired: [Key: UInt64]) -> Set<PartitionID> {
         guard !expired.isEmpty else { return [] }
@@ -213,7 +214,8 @@ final class OperationRunner {
         replicas.step(partition, .operation(id: id, operation, wallMilliseconds: wallTime(for: id)))
     }
 
-    /// The wall-clock time at which the operation evaluates expiry, taking `ExpiryHolds` into account.
+    /// The wall-clock time at which the operation evaluates expiry. This is the current time, unless `ExpiryHolds`
+    /// holds the clock back for the operation.
     private func wallTime(for id: UInt64) -> UInt64 {
         guard !replicas.expiryQueue.holds.isEmpty, let pending = router[id] else { return context.wallTime }
         return replicas.expiryQueue.holds.expiryClock(for: pending, now: context.wallTime)
@@ -363,7 +365,8 @@ final class OperationRunner {
         }
     }
 
-    /// Deletes a key that the expiry search has found. At the limit, the key is left for the search's next pass.
+    /// Deletes a key that the expiry search has found. If `maximumExpiryDeletes` such deletes are already in flight,
+    /// the key is left for the search's next pass.
     func deleteExpired(_ key: Key, in partition: PartitionID) {
         guard deletingFromSearch.count < Self.maximumExpiryDeletes, mayDeleteExpired(key, in: partition) else { return }
         deletingFromSearch.insert(key)

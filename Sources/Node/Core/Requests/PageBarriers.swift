@@ -19,8 +19,8 @@ struct PageBarriers {
         let group: BarrierGroup = groups.first { $0.partitions == partitions } ?? BarrierGroup(partitions)
         if group.pageCompletions.isEmpty { groups.append(group) }
         group.deadline = min(group.deadline, deadline)
-        // The page may contain uncommitted records of the partitions in `unavailable`. The caller removes those
-        // records.
+        // The page may contain uncommitted records of the partitions in `unavailable`. The node that requested the page
+        // removes those records.
         group.pageCompletions.append {
             [entries = page.entries, reach = page.reach, unavailable = unavailable.union(page.incompletePartitions)] in
             completion(.list(entries, reach: reach, unavailable: unavailable.union($0).sorted()))

@@ -29,14 +29,14 @@ struct PageMerge {
     private(set) var expired: [Key: UInt64] = [:]
     /// The key up to which the page is complete; `nil` if no keys follow.
     private(set) var reach: Key?
-    /// Partitions that could not be read completely. Omitting a corrupt record would imply that its key does not exist,
-    /// so its partition is incomplete until the record has been repaired.
+    /// Partitions that could not be read completely. This includes partitions with a corrupt record, until it has been
+    /// repaired: the page omits the record, which would otherwise imply that its key does not exist.
     private(set) var incompletePartitions: [PartitionID] = []
     private(set) var corruptRecords: [(partition: PartitionID, key: Key, error: StorageError)] = []
     private(set) var failures: [(partition: PartitionID, error: StorageError)] = []
 
-    /// Builds the page. Unless `mayBlock` is set, a slow read only starts a prefetch. The caller must then discard the
-    /// page, and can detect this case with `Prefetcher.hasMisses`.
+    /// Builds the page. Unless `mayBlock` is set, a read that would be slow only starts a prefetch, and the page is
+    /// then invalid. The caller must check `Prefetcher.hasMisses`, and discard the page if it is `true`.
     init(
         _ partitions: [PartitionID], _ request: ListRequest, storage: NodeStorage, wall: UInt64, mayBlock: Bool,
         maximumEntries: Int = PageLimits.maximumExaminedEntries
@@ -55,8 +55,8 @@ struct PageMerge {
             guard examined == 0 || examined + purgedKeyCount < maximumEntries else { break }
             guard entries.count + uncachedValueCount < request.limit,
                 corruptRecords.count < PageLimits.maximumCorruptRecords,
-                // The sizes of values that missed the cache are unknown, so only a few more values are fetched than are
-                // known to fit.
+                // The sizes of values that missed the cache are unknown, so limit their number: many of them might not
+                // fit into the page.
                 uncachedValueCount < max(8, 2 * entries.count), fillCursors(), let (partition, entry) = popSmallest()
             else { break }
             if let found = entry.record {

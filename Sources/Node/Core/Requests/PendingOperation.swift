@@ -1,7 +1,7 @@
 import KVProtocols
 import KVReplication
 
-/// A client's operation that has no outcome yet.
+/// An operation that has no outcome yet.
 struct PendingOperation {
     enum Stage: Equatable {
         /// No leader is known, or the leader temporarily rejected the operation.
@@ -63,7 +63,7 @@ struct PendingOperation {
     var awaitsFlush = false
     /// When the operation was first rejected for lack of a quorum.
     var quorumLostAt: UInt64?
-    /// The time since which this node has known no reachable leader.
+    /// When this node first found no reachable leader for the operation.
     var leaderlessSince: UInt64?
 
     /// Returns the outcome to send to the forwarding peer. If the peer could not decode the outcome, or a congested
@@ -73,8 +73,8 @@ struct PendingOperation {
         -> Outcome
     {
         if case .rejected(.tooLarge) = outcome, case .transaction(let transaction) = operation {
-            // A peer that sets `readLimit` can decode this rejection, even if this node has not learned of the new
-            // cluster level yet.
+            // A peer that sets `readLimit` can decode this rejection, even if this node has not yet learned that the
+            // cluster has reached `ClusterLevel.transactionLimits`.
             let canPeerDecode = transaction.readLimit != nil || level() >= ClusterLevel.transactionLimits
             return canPeerDecode ? outcome : .rejected(.overloaded)
         }

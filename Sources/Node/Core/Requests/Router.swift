@@ -79,7 +79,7 @@ struct Router {
     // MARK: Leaders
 
     /// The leader as far as this node knows. For a partition without a local replica, this is the last known leader if
-    /// it is reachable, or else the first reachable replica.
+    /// that node is reachable, or else the first reachable replica.
     func leader(of partition: PartitionID, in view: some RoutingView) -> NodeID? {
         switch view.role(in: partition) {
         case .leader: return view.me

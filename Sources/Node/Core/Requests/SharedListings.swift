@@ -11,8 +11,8 @@ final class SharedListings: Sendable {
     private struct ListingQueue {
         /// The number of listings that are running or waiting.
         var listingCount: Int = 0
-        /// A timer task that delays the next listing. The listing starts when the task finishes, or is cancelled
-        /// because the previous listing has finished.
+        /// A timer that delays the next listing. That listing starts when the timer runs out, or earlier if the
+        /// previous listing finishes and cancels the timer.
         var delayTimer: Task<Void, Never>?
         var waiters: [Waiter] = []
     }

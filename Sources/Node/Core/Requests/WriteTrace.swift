@@ -27,7 +27,8 @@ public struct WritePath: Hashable, Sendable {
     }
 }
 
-/// The trace of one write. The core records the times, which are returned with the client's response.
+/// The trace of one write. The core records when each replica stored the write, and these times are returned with the
+/// response to the client.
 final class WriteTrace: Sendable {
     private struct State {
         /// When each replica stored each version. This covers all of the partition's writes: the traced write may wait

@@ -1,12 +1,12 @@
 import KVProtocols
 import KVPeers
 
-/// The most recent starts of a node on its data directory. They show whether a journal mark, which is a journal
-/// position that a peer remembers for this node, is part of the directory's history. If it is not, the directory was
-/// rolled back.
+/// The most recent starts of a node on its data directory. They show whether a journal mark is part of the directory's
+/// history. (A mark is a position in this node's journal that a peer remembers.) If the mark is not part of the
+/// history, the directory was rolled back.
 ///
-/// Comparing with the current position is not enough: each start writes to the journal, so a restored copy eventually
-/// passes any position that a peer remembers.
+/// Comparing the mark with the journal's current position is not enough: each start writes to the journal, so a
+/// restored copy eventually passes any position that a peer remembers.
 struct JournalHistory: Codable, Equatable {
     private struct Start: Codable, Equatable {
         var boot: UInt64
@@ -29,7 +29,8 @@ struct JournalHistory: Codable, Equatable {
         starts.append(Start(boot: boot, nonce: nonce, found: journalPosition))
     }
 
-    /// Returns the mark for a journal position in the current start.
+    /// Returns the mark for a journal position that the node has reached since its latest start; `nil` if no start has
+    /// been recorded.
     func mark(_ position: UInt64, of identity: NodeIdentity) -> JournalMark? {
         starts.last.map {
             JournalMark(

@@ -23,8 +23,8 @@ final class RollbackGuard {
     /// The journal position at which the history was saved after the node's current start was added to it; `nil` until
     /// then.
     private var startPosition: UInt64?
-    /// The position of the last journal entry other than a save of the peers' marks. If those saves were announced,
-    /// each would cause another save on every peer, and an idle cluster would never stop writing.
+    /// The position of the last journal entry other than a save of the peers' marks. If the positions of those saves
+    /// were announced, each would cause another save on every peer, and an idle cluster would never stop writing.
     private var latestChangePosition: UInt64 = 0
     private var positionAtLastTick: UInt64 = 0
     private var announced: [NodeID: (mark: JournalMark, at: UInt64)] = [:]
@@ -55,7 +55,7 @@ final class RollbackGuard {
     func recordControllerConfirmation() { gate.recordControllerConfirmation() }
 
     /// Sends a newly connected peer the mark that this node remembers for it. Call this before anything else is sent to
-    /// the peer, which drops replication messages until it has the mark.
+    /// the peer, because the peer drops replication messages until it has received the mark.
     func peerConnected(_ peer: NodeID) {
         announced[peer] = nil
         guard isEnabled else { return }
@@ -90,7 +90,8 @@ final class RollbackGuard {
         if context.storage.appended != positionAtLastTick { latestChangePosition = context.storage.appended }
         marks.save(in: context, map: cluster.map, immediately: false)
         positionAtLastTick = context.storage.appended
-        // A rejected node must not overwrite the peers' marks, which are the evidence of its rollback.
+        // A node that the controller or a peer has rejected must not announce new marks. They would overwrite the marks
+        // that its peers remember, which are the evidence of its rollback.
         if cluster.rejectionReason == nil { exchangeMarks() }
     }
 

@@ -12,8 +12,8 @@ struct StartGate {
     static let systemPartitionTimeout: UInt64 = 3_000
 
     private let startedAt: UInt64
-    /// Whether the node need not be checked: a node that starts without a map has cast no votes, and below cluster
-    /// level 8 peers do not remember journal positions.
+    /// Whether the rollback check is skipped. It is skipped if the node starts without a map, because it has then cast
+    /// no votes, and below cluster level 8, where peers do not remember journal positions.
     private let isExempt: Bool
     private let sameMachinePeers: Set<NodeID>
     private var unconfirmedPeers: Set<NodeID>
@@ -22,9 +22,10 @@ struct StartGate {
     private var isConfirmedByController = false
 
     /// - Parameters:
-    ///   - peers: the peers in the stored map; `nil` if the node need not be checked.
-    ///   - sameMachinePeers: the peers on the same machine. Their confirmations do not start the wait for the other
-    ///     peers, because they respond even without a network, and are restored along with this node.
+    ///   - peers: the peers in the stored map; `nil` to skip the rollback check.
+    ///   - sameMachinePeers: the peers on the same machine. Their confirmations do not start the timeout for the
+    ///     remaining peers, because a peer on the same machine responds even without a network, and is restored along
+    ///     with this node.
     init(peers: [NodeID]?, sameMachinePeers: Set<NodeID> = [], now: UInt64) {
         startedAt = now
         isExempt = peers == nil
@@ -56,8 +57,8 @@ struct StartGate {
             || now >= (firstConfirmedAt ?? now) + Self.systemPartitionTimeout
     }
 
-    /// Whether the node may exchange votes with the peer. The wait starts with the first response from a peer, so that
-    /// it cannot run out while the node has no network.
+    /// Whether the node may exchange votes with the peer. The timeout for the remaining peers starts at the first
+    /// confirmation from a peer, so that it cannot run out while the node has no network.
     func allowsVotes(with peer: NodeID, now: UInt64) -> Bool {
         if isExempt { return true }
         guard confirmedPeers.contains(peer) else { return false }

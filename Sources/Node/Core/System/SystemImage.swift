@@ -2,8 +2,8 @@ import FoundationEssentials
 import KVProtocols
 import KVStorage
 
-/// The content of the system partition, which replicates the embedded controller's state, and its format in the node's
-/// metadata.
+/// The content of the system partition, which replicates the embedded controller's state. This type also defines how
+/// that content is stored in the node's metadata.
 ///
 /// A metadata value holds at most 1 MiB, so each record is stored in parts. Successive versions of a record alternate
 /// between two sets of metadata names. The header lists the current set of each record and is journaled last, so a

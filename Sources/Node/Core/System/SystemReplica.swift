@@ -3,8 +3,8 @@ import KVReplication
 import KVStorage
 import KVPeers
 
-/// Runs the state machine of the system partition, which stores the embedded controller's state. It bypasses the limits
-/// for clients and the disk reserve, because an overloaded or full cluster needs its controller most.
+/// Runs the state machine of the system partition, which stores the embedded controller's state. Neither the limits on
+/// client operations nor the disk reserve apply to it, because an overloaded or full cluster needs its controller most.
 final class SystemReplica {
     let statusBoard: SystemStatusBoard
     private(set) var machine: PartitionMachine
@@ -56,7 +56,8 @@ final class SystemReplica {
             lagging: machine.lagging)
     }
 
-    /// Whether a stopping node should wait, because its peers can elect a controller but have not done so yet.
+    /// Whether this node, which is stopping, should wait for another node to take over the controller. This is the case
+    /// if its peers can elect a leader of the system partition, but have not done so yet.
     var awaitsSuccessor: Bool {
         guard mayVote, machine.isMember, machine.leader ?? cluster.me == cluster.me else { return false }
         return machine.state.membership.canWork(

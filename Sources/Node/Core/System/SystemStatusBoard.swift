@@ -5,8 +5,8 @@ import Synchronization
 
 /// Shares the status of the system partition with other threads.
 final class SystemStatusBoard: Sendable {
-    /// How many milliseconds a published leadership stays valid. If the status has not been updated for this long, the
-    /// event loop is presumably blocked, and the other nodes are electing a new leader.
+    /// How many milliseconds the leader and the term of a published status stay valid. If the status has not been
+    /// updated for this long, the event loop is presumably blocked, and the other nodes are electing a new leader.
     private static let lifetimeMilliseconds: UInt64 = 1_000
 
     private let clock: NodeClock

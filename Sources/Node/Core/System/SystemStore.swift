@@ -55,7 +55,8 @@ struct SystemStore: ReplicaStore {
         (digest, savedStatePosition) = (PartitionDigest(), storage.appended)
     }
 
-    // `SystemReplica` admits no transactions or tombstones, and records in memory always match their digest.
+    // The remaining requirements have nothing to do: `SystemReplica` admits no transactions or tombstones, and records
+    // in memory always match their digest.
 
     var register: LookupResult<Register> { .absent }
     var quarantine: Version? { nil }

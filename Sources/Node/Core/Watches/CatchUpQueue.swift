@@ -1,8 +1,8 @@
 import KVProtocols
 
-/// Limits the concurrent catch-up polls. A watcher sends such polls to the leaders while it is detached from its shared
-/// `WatchFeed`, because it is new or has fallen behind. Each leader has its own queue, so that a hung leader does not
-/// delay polls to other leaders.
+/// Limits the number of concurrent catch-up polls. A watcher that is new or has fallen behind is detached from its
+/// shared `WatchFeed`, and sends its own polls to the leaders to catch up. Each leader has its own queue, so that a
+/// hung leader does not delay polls to other leaders.
 struct CatchUpQueue {
     private struct LeaderQueue {
         var waiting = UniqueQueue()
@@ -20,7 +20,8 @@ struct CatchUpQueue {
     mutating func finish(_ watcher: Int, at node: NodeID) { queues[node]?.polling.remove(watcher) }
 
     /// Returns the polls to send now, so that each leader has at most `concurrency` in flight.
-    /// - Parameter poll: builds a watcher's poll, or returns `nil` if the watcher no longer needs one.
+    /// - Parameter poll: builds the poll for a watcher ID and a leader, or returns `nil` if the watcher no longer needs
+    ///   one.
     mutating func takePolls(concurrency: Int, _ poll: (Int, NodeID) -> WatchPoll?) -> [WatchPoll] {
         guard !queues.isEmpty else { return [] }
         var polls: [WatchPoll] = []

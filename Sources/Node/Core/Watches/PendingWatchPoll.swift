@@ -12,8 +12,8 @@ final class PendingWatchPoll {
     /// wait for a lock, and any delay slows a lock handover.
     private var gatherMilliseconds: UInt64 { includesValues ? 5 : 1 }
 
-    /// The watched partitions, each with the position up to which its changes have been examined. A position also
-    /// advances past changes that do not match the prefix.
+    /// The watched partitions, each with its position: the version up to which its changes have been examined. A
+    /// position also advances past changes that do not match the prefix.
     private var partitions: [WatchedPartition]
     private let indexByPartition: [PartitionID: Int]
     private let prefix: [UInt8]
@@ -26,9 +26,11 @@ final class PendingWatchPoll {
     /// The partitions in which the leader no longer has all changes after the requested position.
     private var partitionsWithGaps: [PartitionID] = []
     private var unavailable: [PartitionID] = []
-    /// The indices in `partitions` for which the leader has not been able to report changes yet.
+    /// The indices in `partitions` for which the leader has not been able to report changes since the poll arrived. The
+    /// response has no position for these partitions.
     private var unconfirmedIndices: Set<Int> = []
-    /// The indices in `partitions` that must be examined again even without new changes.
+    /// The indices in `partitions` for which the last lookup returned `.notYet`. They must be examined again even
+    /// without new changes.
     private var indicesToRetry: Set<Int> = []
     private var isFirstUpdate: Bool = true
     /// Whether a partition that had no position has received its first one.
@@ -124,7 +126,8 @@ final class PendingWatchPoll {
             if watched.version == nil { hasInitialPositions = true }
             partitions[watchedIndex].version = upTo
             collect(changes)
-            // Changes of other keys count against the limit, so more may follow.
+            // The lookup may also return changes of other keys, which count against its limit. If it reached the limit,
+            // more changes with this prefix may follow.
             if changes.count >= Self.maximumChanges { examine(watchedIndex, lookup) }
         case .lost(let upTo):
             partitionsWithGaps.append(watched.partition)

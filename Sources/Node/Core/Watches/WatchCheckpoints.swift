@@ -8,8 +8,8 @@ import KVProtocols
 /// read-only token's name. When all pools together exceed their limit, checkpoints are evicted from the largest pool
 /// other than pool 0, so a read-only token that creates many checkpoints evicts only its own.
 struct WatchCheckpoints {
-    /// A pool of checkpoints. Its two generations approximate LRU eviction, because open watches save their checkpoint
-    /// again every few seconds.
+    /// A pool of checkpoints, in two generations. Evicting the older one approximates LRU eviction, because open
+    /// watches save their checkpoint again every few seconds, which puts it into the recent generation.
     private struct Pool {
         var recent: [UInt64: [UInt8]] = [:]
         var older: [UInt64: [UInt8]] = [:]
