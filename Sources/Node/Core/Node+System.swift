@@ -5,12 +5,12 @@ import KVPeers
 import Synchronization
 
 extension Node {
-    /// This node's replica of the system partition, for the embedded controller.
+    /// This node's replica of the system partition, in which the embedded controller stores its state.
     package var systemPartition: any SystemPartition { systemAccess }
 
-    /// A closure that requests a transfer of the system partition's leadership, which moves the embedded controller.
-    /// The closure does not retain the node, to avoid a cycle: the node owns the controller through its
-    /// `ControllerLink`.
+    /// A closure that requests a transfer of the system partition's leadership to the given node. The embedded
+    /// controller moves with that leadership. The closure does not retain this node, to avoid a cycle: this node owns
+    /// the controller through its `ControllerLink`.
     package var transferControllerLeadership: @Sendable (NodeID) -> Void {
         let access = systemAccess
         return { access.transferLeadership(to: $0) }

@@ -9,9 +9,9 @@ import Synchronization
 /// A node, composed of a backend, a replication policy and links to its peers. It serves the cluster's keys through
 /// `NodeService`.
 ///
-/// Lifecycle: `init` opens the storage and blocks while it does so, which can take minutes if a large file backend has
-/// crashed. `run` serves until its task is cancelled, then stops cleanly: all operations have completed, the write
-/// buffer is flushed to the backend, and the journal is empty.
+/// Lifecycle: `init` opens the storage and blocks while it does so, which can take minutes with a large file backend
+/// after a crash. `run` serves until its task is cancelled, then stops cleanly: all operations have completed, the
+/// write buffer is flushed to the backend, and the journal is empty.
 public final class Node: Sendable {
     let settings: NodeSettings
     let core: CoreLoop
@@ -93,10 +93,10 @@ public final class Node: Sendable {
     }
 
     /// Serves until the surrounding task is cancelled, then stops cleanly: other replicas take over the node's
-    /// leaderships, its operations finish, and only then do its links close. `leave` performs the first step while
-    /// clients are still served.
+    /// leaderships, its operations finish, and only then do its links close. To transfer the leaderships while clients
+    /// are still served, call `leave` before cancelling.
     /// - Throws: if the peer port cannot be bound, or the clean stop fails (acknowledged writes are then in the
-    ///   journal); `NodeReplaced` if the node must restart as a new member.
+    ///   journal); `NodeReplaced` if the node must set its data aside and restart as a new node.
     public func run() async throws {
         // The boot counter reveals a rolled-back data directory, so it must be durable before the controller or any
         // peer sees this boot.

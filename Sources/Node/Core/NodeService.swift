@@ -24,8 +24,8 @@ public protocol NodeService: BackupSource {
         _ operations: [(id: Int, operation: Operation)], timeoutMilliseconds: Int,
         completion: @escaping @Sendable (Int, OperationResult) -> Void)
 
-    /// Runs a write. If this node is the leader of the key's partition, also returns the write's path through the
-    /// replicas.
+    /// Runs a write. If this node is the leader of the key's partition, also returns a trace of how the write was
+    /// replicated.
     func trace(_ operation: Operation, timeoutMilliseconds: Int) async -> (result: OperationResult, path: WritePath?)
 
     /// Returns this node's record of a key, without contacting other nodes. The record may be stale, or may never have
@@ -110,8 +110,8 @@ public struct ListRequest: Hashable, Sendable {
     public var values: Bool
     /// Whether to list only this node's own records, without contacting other nodes.
     public var localOnly: Bool
-    /// Whether the page may include uncommitted keys from the partitions that could not be listed. This takes effect
-    /// only while a disk in the cluster is full.
+    /// Whether the page may include uncommitted keys from the partitions whose committed keys could not be listed. This
+    /// takes effect only while a disk in the cluster is full.
     package var acceptsUncommitted = false
 
     public init(prefix: [UInt8], after: Key?, limit: Int, values: Bool, localOnly: Bool) {
@@ -162,15 +162,15 @@ public struct WatchRequest: Hashable, Sendable {
 public struct WatchReport: Sendable {
     /// Committed records, in order for each key. A tombstone with an expiry time marks a value that expired.
     public var changes: [ChosenChange] = []
-    /// Whether earlier changes may be missing, so that the watcher has to list the existing keys. This is `true` once
-    /// at the beginning of a watch that does not resume an earlier one. Every write that is acknowledged after a reset
-    /// will be reported.
+    /// Whether earlier changes may be missing, so that the watcher has to list the existing keys. A watch that does not
+    /// resume an earlier one always begins with a reset. Every write that is acknowledged after a reset will be
+    /// reported.
     public var isReset = false
     /// The watcher's position after this report.
     public var cursor: WatchCursor
     /// Whether the watch is still catching up, or cannot follow one of its partitions.
     package var isBehind: Bool = false
-    /// The cached event IDs, if other watchers have the same cursor.
+    /// The cache of encoded event IDs that this watcher shares with other watchers at the same cursor, if any.
     var sharedEventIDs: SharedWatchIDs?
 
     public init(changes: [ChosenChange] = [], isReset: Bool = false, cursor: WatchCursor) {
@@ -285,7 +285,7 @@ public struct NodeStatus: Hashable, Sendable {
     public var replicas: Int
     /// The number of partitions that this node leads.
     public var leading: Int
-    /// The number of partitions without a leader known to this node.
+    /// The number of partitions that have a replica on this node, but no leader known to this node.
     public var leaderless: Int
     public var connectedPeers: Int
     public var peers: Int

@@ -1,20 +1,21 @@
 public import KVProtocols
 public import KVReplication
 
-/// The settings of a node; all of them come from the configuration file.
+/// The settings of a node, mostly from the configuration file.
 public struct NodeSettings: Sendable {
     public var name: String
     public var clusterName: String
     public var policy: ReplicationPolicy
     public var partitions: Int
-    /// The `host:port` that is advertised to clients, the controller and peers.
+    /// The `host:port` at which clients reach this node, as advertised to others.
     public var address: String
     public var peerAddress: String
     /// `host:port` of the admin API, if this node can run the embedded controller.
     package var controlAddress: String?
     /// A checksum of the settings, which heartbeats carry: see `Heartbeat.settingsChecksum`.
     package var settingsChecksum: UInt32?
-    /// How the node was started, so that the advice for a node that is down can show the commands to run.
+    /// How the node was started. If the node goes down, the advice to the operator uses this to show the commands to
+    /// run.
     package var launch: NodeLaunch?
     public var zone: String
     /// The setting `isolate_zones`, which keeps two replicas of a partition out of one zone. If it is set, this node
@@ -66,7 +67,8 @@ public struct NodeSettings: Sendable {
 
     var backendLabel: BackendLabel { currentBackend?() ?? BackendLabel(type: backend) }
 
-    /// The hash key for digests. It is the same on every node of a cluster, and is known before the cluster ID is.
+    /// The seed of the hash function for partition digests. It is the same on every node of a cluster, and is known
+    /// before the cluster ID is.
     public var digestSeed: UInt64 {
         clusterName.utf8.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
     }

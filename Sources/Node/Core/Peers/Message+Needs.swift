@@ -39,7 +39,8 @@ extension Message {
         }
     }
 
-    /// Whether the recipient ignores or declines the message until it has scanned a key range.
+    /// Whether the recipient may have to scan a key range to handle the message. It ignores or declines the message
+    /// while the scan's data has not been fetched.
     var needsScan: Bool {
         switch self {
         case .query, .walk, .walked, .tombstone: true

@@ -51,7 +51,8 @@ final class PeerInbox {
         receivedCount += 1
         guard rollbackGuard.allowsVotes(with: node) else { return }
         if case .leadershipRequest = message, !peers.allowsTransfer(to: node, now: context.now) { return }
-        // A backend permanently rejects a record in the wrong partition, because it could not find the record again.
+        // Drop records that are addressed to the wrong partition. A backend would permanently reject such a record,
+        // because it could not find the record again.
         let partitions = context.settings.partitions
         guard Int(partition.rawValue) < partitions,
             message.storesOnlyKeys(where: { $0.partition(of: partitions) == partition })

@@ -1,8 +1,9 @@
 import KVReplication
 import KVPeers
 
-/// A node's announcement of its own state to its peers. Each notice is encoded as an unsolicited reply, so that nodes
-/// can decode it at every cluster level. Releases that do not know its meaning drop it.
+/// A node's announcement of its own state to its peers. Each notice is encoded as an unsolicited reply that holds a
+/// rejection, so that nodes can decode it at every cluster level. The rejection only serves as the notice's code.
+/// Releases that do not know a notice drop it.
 enum PeerNotice {
     /// The node is shutting down: other replicas should take over its leaderships.
     case leaving

@@ -38,8 +38,9 @@ final class ExpiryQueue {
         insert(key, slot: slot, retries: 0)
     }
 
-    /// Returns up to `limit` expired keys of the earliest slot, or `nil` if no slot has expired. Each key is returned
-    /// again every second until its record is replaced, because its partition may have no leader now.
+    /// Returns up to `limit` expired keys of the earliest slot, or `nil` if no slot has expired. A key's partition may
+    /// have no leader now, so the key is returned again every second until its record is replaced, at most
+    /// `maximumRetries` times. `retries` is the number of times that the key has been returned before.
     func takeExpired(at time: UInt64, limit: Int) -> [(key: Key, retries: Int)]? {
         let currentSlot = time / Self.slotMilliseconds
         guard !expiringKeys.isEmpty || takeSlot(upTo: currentSlot) else { return nil }

@@ -134,8 +134,8 @@ final class IntegrityChecker {
         return true
     }
 
-    /// Starts and tracks the checks of the other replicas after repeated quarantines. The scrub would take hours to
-    /// find the other corrupt replicas of a large node.
+    /// Starts and tracks the checks of this node's other replicas after repeated quarantines. The scrub would take
+    /// hours to find the other corrupt replicas of a large node.
     private func followUpOnQuarantines() {
         let trusted = replicas.all.lazy.filter { $0.machine.isMember && !$0.machine.isQuarantined }
         for partition in followUp.takeChecks(of: trusted.map(\.partition)) {

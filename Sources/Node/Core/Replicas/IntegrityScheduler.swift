@@ -5,7 +5,8 @@ import KVStorage
 /// Divides the core's time between requests and the replicas' integrity scans, which read one page of keys at a time.
 /// The budget is measured in scan time rather than in pages, so a slow backend is scanned slowly.
 struct IntegrityScheduler {
-    /// The maximum number of pages in one time slice. The limit ends a slice in which scans fail without taking time.
+    /// The maximum number of pages in one time slice. Without this limit, a slice might not end if its scans fail
+    /// without taking measurable time.
     private static let maximumPages = 256
 
     private let clock: NodeClock

@@ -20,7 +20,7 @@ struct LeadershipBackoff {
     /// If this much time passes between two turns of the event loop, this node is considered to have been paused. A
     /// pause may make peers close their links.
     private static let pauseMilliseconds: UInt64 = 500
-    /// How long after a pause disconnections are ignored: the time that this node takes to notice the closed links.
+    /// For how long after a pause this node ignores disconnections. It needs this time to notice the closed links.
     private static let graceMilliseconds: UInt64 = 2_000
 
     private var peers: [NodeID: Peer] = [:]

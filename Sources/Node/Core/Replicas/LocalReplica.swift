@@ -46,7 +46,7 @@ final class LocalReplica {
     /// Sets whether this replica, when it leads, may send `Message.apply` to its followers.
     func setSendsApply(_ isEnabled: Bool) { machine.sendsApply = isEnabled }
     func update(fullNodes: [NodeID]) { machine.fullNodes = fullNodes }
-    /// While `isDelayed` is set, a leader that plans to step down waits until the deadline of that plan.
+    /// While `isDelayed` is set, a leader that plans to step down does not do so before its step-down deadline.
     func delayStepDown(_ isDelayed: Bool) { machine.delayStepDown(isDelayed) }
     func setTransfersChangeLogs(_ isEnabled: Bool) { machine.transfersChangeLogs = isEnabled }
 

@@ -20,7 +20,7 @@ struct PartitionStore: ReplicaStore {
     private(set) var repairedRecordCount: UInt64 = 0
     /// The progress of walks (key-by-key comparisons with other replicas), for display only.
     let walkProgress = WalkProgressCounter()
-    /// The earliest time to log an unavailable backend again, in milliseconds of the storage's clock.
+    /// The earliest time at which to log again that the backend is unavailable, in milliseconds of the storage's clock.
     private var nextLogAt: UInt64 = 0
     /// The highest version that the replica had stored when it was quarantined; `nil` if it is not quarantined.
     private(set) var quarantine: Version?
@@ -98,8 +98,9 @@ struct PartitionStore: ReplicaStore {
         }
     }
 
-    /// Overwrites a corrupt or unreadable record. If the replaced version is wrong or unreadable, the digest stops
-    /// matching the records and the replica is rebuilt. Recomputing the digest instead would hide any other loss.
+    /// Overwrites a corrupt or unreadable record. If the old record's stored version is wrong or unreadable, the digest
+    /// stops matching the records and the replica is rebuilt. Recomputing the digest instead would hide the loss of any
+    /// other record.
     private mutating func replaceCorrupt(_ key: Key, _ record: Record) {
         _ = corruptKeys.remove(key)
         let storedVersion: Version?
@@ -113,7 +114,8 @@ struct PartitionStore: ReplicaStore {
         storage.put(partition, key, record, replacing: storedVersion)
     }
 
-    /// Looks up the version that an earlier `put` replaced while the backend was unavailable, and corrects the digest.
+    /// Completes one earlier `put` that could not look up the replaced version because the backend was unavailable:
+    /// looks up that version now, and corrects the digest.
     mutating func settleReplacement() -> (key: Key, replaced: Version?)? {
         do {
             return try storage.resolveDeferredLookup(partition)
@@ -142,7 +144,7 @@ struct PartitionStore: ReplicaStore {
         storage.saveNodeMetadata(quarantineName, quarantine.map { Array($0.description.utf8) })
     }
 
-    /// Recomputes the digest from the remaining records, which erases the evidence of a loss.
+    /// Recomputes the digest from the remaining records, which erases the evidence that records were lost.
     mutating func acceptLoss() {
         do {
             try storage.recomputeDigest(of: partition)
@@ -168,7 +170,8 @@ struct PartitionStore: ReplicaStore {
     var awaitsFlush: Bool { storage.isFarOverUnflushedLimit }
 
     func canStoreOnFullDisk(bytes: Int) -> Bool {
-        // The ballast, which is disk space held in reserve until the disk becomes full, covers small writes.
+        // The ballast, which is disk space held in reserve until the disk becomes full, covers small writes. A larger
+        // write must fit together with the transaction writes that other partitions have yet to apply.
         bytes <= storage.reserveUnitBytes / 4
             || bytes + storage.unappliedWrites.bytes { other, _ in other != partition }
                 <= storage.freeSpace?.journalBytesForValues ?? 0

@@ -30,8 +30,8 @@ struct QuarantineFollowUp {
         return checking.sorted()
     }
 
-    /// Stops tracking the checks and rebuilds that have finished. A replica is rebuilt by a move, so its rebuild lasts
-    /// as long as `isMoving` returns `true` for its partition.
+    /// Stops tracking the checks and rebuilds that have finished. A replica is rebuilt by a partition move (a
+    /// membership change), so its rebuild lasts as long as `isMoving` returns `true` for its partition.
     mutating func update(isChecking: (PartitionID) -> Bool, isMoving: (PartitionID) -> Bool) {
         (checking, rebuilding) = (checking.filter(isChecking), rebuilding.filter(isMoving))
     }

@@ -42,7 +42,7 @@ final class Replicas {
     private var observers = Observers()
     private var replicasByPartition: [LocalReplica?]
     private var output = Output()
-    /// The partitions whose state machines were stepped in this turn, and whose turn has not been ended yet.
+    /// The partitions whose state machines were stepped in this turn, and that `endTurn` has not handled yet.
     private var steppedIndices: [Int] = []
     private var wasStepped: [Bool]
     private var gate = DurabilityGate()
@@ -250,8 +250,8 @@ final class Replicas {
             }
         }
         if output.hasWatchEvents { observers.changes(partition) }
-        // Expirations are recorded before the replies, so that an application knows which keys its transaction has
-        // expired.
+        // Expirations are recorded before the replies are delivered, so that an application already knows which expired
+        // keys its transaction has deleted.
         if !output.expirations.isEmpty, context.settings.makeApplication != nil {
             for expiration in output.expirations { expirationLog.add(expiration, now: context.now) }
         }
@@ -291,7 +291,7 @@ final class Replicas {
 
     // MARK: Durability
 
-    /// Passes the staged entries to the journal, unless all of them may wait for a later sync.
+    /// Passes the staged entries to the journal to be written and synced, unless all of them may wait for a later sync.
     func commit() {
         if syncDelay.shouldSync(appended: context.storage.appended, now: context.now) { context.storage.commit() }
     }

@@ -12,7 +12,8 @@ final class ScanBudget {
     private static let turnSlice: UInt64 = 25_000_000
 
     private let clock: NodeClock
-    /// The time at which the budget will have recovered from the scans so far, in nanoseconds.
+    /// A scan incurs a debt of `shareDivisor` times its duration, which passing time repays. This is the time at which
+    /// the debt of the scans so far will be repaid, in nanoseconds.
     private var recoveredAt: UInt64 = 0
     private var sliceEndsAt: UInt64?
 

@@ -55,7 +55,7 @@ final class BackupRequests {
         }
         guard reply.state == .complete else { return completion(.backup(reply)) }
         // The barrier confirms that the scanned records are committed. With the `.internalRead` origin it is never
-        // retried or forwarded, so it passes under the scan's ballot or not at all.
+        // retried or forwarded, so it can only succeed under the ballot with which the records were scanned.
         operations.begin(
             partition, .barrier, deadline: deadline,
             from: .internalRead { [reply] in completion(.backup($0 == .barrierPassed ? reply : BackupReply(.waiting))) }

@@ -1,12 +1,12 @@
 import KVProtocols
 
-/// Routes an operation through a peer if this node has no link to the leader and the peer does.
+/// Routes an operation through a peer (a relay) if this node has no link to the leader and the peer does.
 ///
-/// A network partition may separate just two nodes, or cut only one direction. The leader then correctly remains the
+/// A network split may separate just two nodes, or cut only one direction. The leader then correctly remains the
 /// leader, and without detours this node could not reach the leader until the network recovers.
 struct Detours {
-    /// How long this node may know no leader for a partition before it tries its peers. An election normally finishes
-    /// within this time.
+    /// How long an operation waits for this node to learn of a leader before it is routed through a peer. An election
+    /// normally finishes within this time.
     static let timeoutMilliseconds: UInt64 = 300
     private static let relayLifetimeMilliseconds: UInt64 = 5_000
 

@@ -15,8 +15,8 @@ struct LargeTransactionPrefetch {
         var nextIndex: Int = 0
     }
 
-    /// How long a fetched transaction has exclusive use of the cache, in milliseconds. It is usually decided much
-    /// sooner.
+    /// The longest time for which a transaction has exclusive use of the prefetch cache once its records are fetched,
+    /// in milliseconds. The transaction usually has its outcome much sooner.
     private static let maximumHoldMilliseconds: UInt64 = 5_000
 
     private let keysPerBatch: Int
