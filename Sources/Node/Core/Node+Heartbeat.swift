@@ -9,7 +9,8 @@ extension Node {
         /// The controller responded, and requested the next heartbeat after this many milliseconds, or at the usual
         /// interval if `nil`.
         case responded(next: Int?)
-        /// The node adopted a new identity, which takes effect only once the node has sent a heartbeat with it.
+        /// The node adopted a new identity and must send another heartbeat now, because the identity takes effect only
+        /// once a heartbeat has carried it.
         case resend
         case unreachable
         case stopped
@@ -43,9 +44,9 @@ extension Node {
         }
     }
 
-    /// Reports this boot to the controller before any peer sees it, because a node whose data directory was rolled back
-    /// must not vote. If the controller is unreachable, the node continues with its stored state, and the peers check
-    /// the node's boot counter.
+    /// Reports this start of the node (its boot) to the controller before any peer learns of it, because a node whose
+    /// data directory was rolled back must not vote. If the controller is unreachable, the node continues with its
+    /// stored state, and the peers check the node's boot counter.
     func reportBoot() async {
         for _ in 0..<3 {
             guard case .resend = await sendHeartbeat(logsFailure: controllerElectionMilliseconds == 0) else {
@@ -54,8 +55,8 @@ extension Node {
         }
     }
 
-    /// Stops the core if the controller has replaced this node with a new member.
-    /// - Throws: `NodeReplaced` in that case, or the error of the clean stop.
+    /// Stops the core if the controller has replaced this node with a new node.
+    /// - Throws: `NodeReplaced` in that case, or the error from stopping the core.
     func stopIfReplaced() async throws {
         guard let reason = controllerSession.rejoinReason, !Task.isCancelled else { return }
         if let error = await core.stop() { throw error }

@@ -21,9 +21,9 @@ extension Node {
     /// If a link closed with a write's reply in flight, that write's outcome would be unknown.
     func drainPeers() async {
         await core.drainOperations()
-        // Links keep messages in order. The replies to the first request follow everything that the peers sent before
-        // they learned that this node accepts no more operations. The replies to the second request show that the peers
-        // have received this node's rejections.
+        // Each peer gets two requests, one after the other, and links keep messages in order. A peer's first reply
+        // therefore arrives after everything that it sent before it learned that this node accepts no more operations.
+        // Its second reply shows that it has received this node's rejections of those operations.
         for _ in 0..<2 {
             guard let connected = await core.report()?.connectedPeers, !connected.isEmpty else { return }
             let deadline = Clocks.monotonicMilliseconds() + Node.drainMilliseconds

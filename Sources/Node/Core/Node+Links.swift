@@ -32,7 +32,7 @@ extension Node {
     /// and an isolated node is not ready. If every missing link were evidence of isolation, nodes would wait forever
     /// for each other to become ready. A link is therefore ignored if the peer's name cannot be resolved. A missing
     /// inbound link is evidence only if the controller reports that the peer has resolved this node's name and still
-    /// cannot reach this node.
+    /// cannot reach this node (`network.missedBy`).
     func isIsolatedFromPeers(_ report: CoreReport) -> Bool {
         guard report.connectedPeers.isEmpty, report.ledPartitions.isEmpty else { return false }
         let failures = network.failures

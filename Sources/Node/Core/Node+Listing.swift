@@ -49,8 +49,8 @@ extension Node {
                 unavailablePartitions, deadline: min(deadline, now + Self.slowRetryMilliseconds))
             if isAnyDiskFull, request.acceptsUncommitted { break }
             // Retry soon, because an election or a failed read barrier makes a partition unavailable only briefly. If
-            // the same partitions are missing again, they are retried less often, because they have a corrupt record,
-            // which further page requests do not repair.
+            // the same partitions are missing again, retry less often: they probably have a corrupt record, which
+            // further page requests do not repair.
             let delay = remaining == previouslyRemaining ? Self.slowRetryMilliseconds : Self.retryMilliseconds
             previouslyRemaining = remaining
             do { try await Task.sleep(for: .milliseconds(min(delay, deadline - now))) } catch { break }
@@ -138,7 +138,8 @@ extension Node {
 private struct LeaderPageMerge {
     let limit: Int
     let partitionCount: Int
-    /// The entries of unavailable partitions, which may be uncommitted. `add` keeps them out of the merged page.
+    /// The entries that leaders returned for partitions that they reported as unavailable. These entries may be
+    /// uncommitted, so `add` keeps them out of the merged page.
     var uncommitted: [KeyRecord] = []
     private var entries: [KeyRecord] = []
     /// The key up to which all pages are complete; `nil` if no page ended early.

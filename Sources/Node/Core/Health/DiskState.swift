@@ -12,13 +12,13 @@ final class DiskState {
     /// drop a notice.
     private static let noticeInterval: UInt64 = 250
     private static let noticeLifetime: UInt64 = 1_000
-    /// The size above which a write triggers a new measurement of free space, in units of `Reserves.defaultUnitBytes`.
-    /// If the disk has filled up since it was last measured, smaller writes still fit into the reserved space (the
-    /// ballast).
+    /// The size above which a write triggers a new measurement of free space, in units of
+    /// `NodeStorage.reserveUnitBytes`. Smaller writes need no measurement: even if the disk has filled up since the
+    /// last one, they fit into the reserved space (the ballast).
     private static let largeWriteUnits = 8
-    /// How many pause notes may use the reserved space until the disks have free space again. A pause note is the
-    /// marker with which a restore pauses an application (`ReclaimNote.isPauseMarker`). The number is limited because
-    /// any client can send them.
+    /// How many pause notes a full disk accepts into its reserved space. The count restarts when no disk is full. A
+    /// pause note is the marker with which a restore pauses an application (`ReclaimNote.isPauseMarker`). The number is
+    /// limited because any client can send them.
     static let maximumPauseNotes = 256
 
     let monitor: DiskMonitor
@@ -95,7 +95,8 @@ final class DiskState {
     // MARK: Admission
 
     /// Decides whether this node, as the leader, may propose the write.
-    /// - Parameter mayStoreReclaimNotes: whether the write comes from an application; see `ReclaimNote`.
+    /// - Parameter mayStoreReclaimNotes: whether the write comes from a `PartitionApplication`, such as Redis; see
+    ///   `ReclaimNote`.
     func admit(
         _ operation: Operation, in partition: PartitionID, membership: @autoclosure () -> Membership,
         mayStoreReclaimNotes: @autoclosure () -> Bool = false
@@ -145,8 +146,8 @@ final class DiskState {
         return decision != .accept
     }
 
-    /// Whether the message populates a new replica and must wait for space. The controller only estimates a partition's
-    /// size, and abandons a move that turns out not to fit.
+    /// Whether the message copies records to a replica that a partition move is adding to this node, and must wait for
+    /// space. The controller only estimates a partition's size, and abandons a move that turns out not to fit.
     func mustPostponeMove(_ message: Message, membership: @autoclosure () -> Membership?) -> Bool {
         switch message {
         case .copy, .copyAll:
@@ -172,8 +173,8 @@ final class DiskState {
     ///
     /// Without such a quorum, the leader admits no new values, so the message's value was already in flight or was left
     /// by an earlier leader. Until that value is committed, it blocks transactions on its keys and scans of its
-    /// partition, and therefore the deletes that would free space. The value needs space only in the journal, because a
-    /// flush that finds the disk full applies later deletes first.
+    /// partition, and therefore the deletes that would free space. The value needs space only in the journal, not in
+    /// the backend: a flush that finds the disk full first applies the deletes that follow the value.
     func mustStoreDespiteFullDisk(
         for message: Message, in partition: PartitionID, membership: @autoclosure () -> Membership?
     )
@@ -197,8 +198,8 @@ final class DiskState {
     private var pendingTransactionBytes: Int { storage.unappliedWrites.bytes { _, _ in true } }
 
     /// Returns the journal space needed for the writes of transactions in progress that take precedence over the
-    /// message. If there is not enough space for all transactions, some must still finish, so that deletes in their
-    /// partitions can free space for the other transactions.
+    /// message. Not all transactions take precedence: if the space does not suffice for all of them, some must still
+    /// finish, so that deletes in their partitions can free space for the rest.
     private func pendingTransactionBytes(before message: Message, in partition: PartitionID) -> Int {
         guard case .accept(_, let record) = message, storage.unappliedWrites.contains(record.version, in: partition)
         else {

@@ -16,8 +16,8 @@ struct FailureLog {
         var failingUntil: [PartitionID: UInt64] = [:]
     }
 
-    /// The assumed delay before a client retries. A partition is considered to be failing until such a client would
-    /// have seen its next failure.
+    /// The assumed delay before a client retries. After a failure, a partition counts as failing until the client's
+    /// retry would also have timed out.
     private static let retryDelay: UInt64 = 3_000
     /// The minimum time that a client is assumed to wait for a response.
     private static let defaultTimeout: UInt64 = 5_000

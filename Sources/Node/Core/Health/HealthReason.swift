@@ -48,7 +48,7 @@ extension CoreReport {
         return reasons
     }
 
-    /// Returns the node's health. If the disk is full, the reason also names the directories in `oldData`.
+    /// Returns the node's health. If the disk is full, the first reason also names the directories in `oldData`.
     /// - Parameter oldData: the directories to which the node has moved its previous data.
     func health(oldData: [String]?) -> Heartbeat.Health {
         var health = health

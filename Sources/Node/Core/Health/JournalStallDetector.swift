@@ -21,8 +21,11 @@ struct JournalStallDetector {
     /// How long the current stall has lasted; 0 when there is none.
     var stalledMilliseconds: UInt64 { isStalled ? checkedAt - lastProgressAt : 0 }
 
-    /// Reports a stall that has just begun or ended, and returns `nil` otherwise. Call it several times a second, with
-    /// the journal's positions and the monotonic time in milliseconds.
+    /// Reports a stall that has just begun or ended, and returns `nil` otherwise. Call it several times a second.
+    /// - Parameters:
+    ///   - appended: the journal position up to which entries have been appended.
+    ///   - durable: the journal position up to which entries have been synced.
+    ///   - now: the monotonic time in milliseconds.
     mutating func check(appended: UInt64, durable: UInt64, now: UInt64) -> StallEvent? {
         defer { checkedAt = now }
         guard durable == self.durable, durable != appended else {

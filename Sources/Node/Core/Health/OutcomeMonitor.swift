@@ -6,20 +6,21 @@ import KVStorage
 /// monitor never sees successful requests, so it adds no work to them. Times are in milliseconds.
 ///
 /// A leader classifies the failures of the operations that it ran, because only the leader can distinguish contention
-/// from slow replication. If the leader could not, the node that forwarded the operation classifies the failure.
+/// from slow replication. The node that forwarded an operation classifies only the failures that the leader may have
+/// missed, for example because of a broken link.
 final class OutcomeMonitor {
     private typealias Blame = (cause: FailedRequests.Cause, nodes: [NodeID])
 
-    /// The shortest timeout whose expiry counts as a failure: 2 s, less an allowance for forwarding. Shorter timeouts
-    /// can expire in a healthy cluster.
+    /// A request that times out counts as a failure only if its timeout was at least this long: 2 s, less an allowance
+    /// for forwarding. Shorter timeouts can expire in a healthy cluster.
     private static let minimumTimeout: UInt64 = 1_900
     /// Like `minimumTimeout`, for a Redis listener, whose default timeout is 1.5 s. `checkCommits` uses half of this
     /// value, because a command may have to wait for two commits.
     private static let minimumCommandTimeout: UInt64 = 1_400
     /// While commits are faster than this, a queue for one key is attributed to contention between its clients.
     private static let fastCommitMilliseconds: UInt64 = 1_000
-    /// If commits take at least this long, an `.overloaded` rejection is blamed on the awaited replicas. Otherwise it
-    /// counts as ordinary load.
+    /// If commits take at least this long, an `.overloaded` rejection is blamed on the replicas that the leader is
+    /// waiting for. Otherwise it counts as ordinary load.
     private static let stalledCommitMilliseconds: UInt64 = 5_000
 
     private let context: CoreContext
@@ -52,8 +53,8 @@ final class OutcomeMonitor {
     /// Records an operation that was rejected, or whose outcome is unknown.
     /// - Parameter responder: the node that the outcome came from; `nil` if this node stopped waiting.
     func recordFailure(of pending: PendingOperation, _ outcome: Outcome, from responder: NodeID?) {
-        // Internal reads are retried, so their failures do not count. They are barriers for listings and backups, or
-        // reads that delete an expired key.
+        // Internal reads are barriers for listings and backups, or reads that delete an expired key. They are retried,
+        // so their failures do not count.
         if case .internalRead = pending.origin { return }
         if context.now >= pending.deadline, hasShortTimeout(pending) { return }
         guard let blame = blame(for: pending, outcome, from: responder) else { return }

@@ -20,9 +20,9 @@ struct StorageHealth: Sendable {
 
     var longestStallMilliseconds: UInt64 { max(syncMilliseconds, flushMilliseconds ?? 0, blockedMilliseconds ?? 0) }
 
-    /// Whether the storage allows the node to report itself ready. A quarantined replica without a leader elsewhere
-    /// leaves the node ready: no other node could serve that partition, and removing this node from a load balancer
-    /// could make the intact keys unavailable too.
+    /// Whether the storage allows the node to report itself ready. The node stays ready with a quarantined replica if
+    /// no peer leads that partition: no other node could serve the partition, and removing this node from a load
+    /// balancer could make the intact keys unavailable too.
     var isReady: Bool {
         blockedMilliseconds == nil && syncMilliseconds < Self.stallMilliseconds && !isRebuilding
             && (flushMilliseconds == nil || !isBufferFull)

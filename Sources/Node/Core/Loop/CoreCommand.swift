@@ -75,9 +75,10 @@ struct CoreReport: Sendable {
     var quarantineFollowUp = QuarantineFollowUp()
     /// The evidence that a cluster recovery has dropped this node, if any.
     var leftBehind: LeftBehind?
-    /// The value of the node's boot counter when one of its partitions last had a leader.
+    /// The number of the latest boot (start of this node) in which one of the node's partitions had a leader.
     var servedBoot: UInt64?
-    /// Whether the node and its peers can commit writes to a partition, or could when a recovery dropped the node.
+    /// Whether the node and its peers can commit writes to at least one of its partitions. If a cluster recovery has
+    /// dropped the node, this is whether they could at that time.
     var isServing = false
     var failedRequests: [FailedRequests] = []
     /// The peers whose link to this node disconnects repeatedly.

@@ -24,8 +24,8 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     private let loop: any EventLoop
     private let mailbox: Mailbox
     private var core: NodeCore?
-    /// When the earliest timer fires, on the core's clock and on the loop's. A superseded timer is not cancelled,
-    /// because an extra turn is harmless.
+    /// When the earliest timer fires: `milliseconds` on the core's clock, and `deadline` on the loop's clock. A
+    /// superseded timer is not cancelled, because an extra turn is harmless.
     private var nextTurn: (milliseconds: UInt64, deadline: NIODeadline)?
     private var workSincePause: TimeAmount = .zero
     private var isPaused: Bool = false
@@ -72,9 +72,9 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         self.core = nil
     }
 
-    /// Suspends turns briefly so that SwiftNIO reads its sockets. SwiftNIO reads them only when its task queue is
-    /// empty. Watchers and other threads can post a command during every turn, so without a pause they would starve the
-    /// peers' heartbeats for as long as they are busy.
+    /// Suspends turns briefly so that SwiftNIO reads its sockets, which it does only when its task queue is empty.
+    /// Watchers and other threads can post a command during every turn. Without a pause, the peers' heartbeats would
+    /// stay unread for as long as such commands keep arriving.
     private func pause() {
         (isPaused, workSincePause) = (true, .zero)
         resumeWhenIdle(attempts: Self.maximumIdleChecks)
@@ -82,6 +82,8 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
 
     /// Starts the timer that ends the pause, but only after the queued tasks, and the tasks that they queue, have run.
     /// Those tasks could otherwise outlast the pause.
+    /// - Parameter attempts: how many more times to check whether the loop is idle. The timer starts after the last
+    ///   check in any case.
     private func resumeWhenIdle(attempts: Int) {
         let queuedAt: NIODeadline = loop.now
         loop.execute { [self] in

@@ -9,7 +9,7 @@ final class Mailbox: Sendable {
         var commands: [CoreCommand] = []
         /// An empty array, kept to reuse its capacity.
         var spare: [CoreCommand] = []
-        /// Whether a caller was instructed to wake the core, and the core has not yet taken the commands.
+        /// Whether `put` has returned `needsWakeUp` as `true`, and the core has not yet taken the commands.
         var isWakeUpPending = false
         var isClosed = false
     }

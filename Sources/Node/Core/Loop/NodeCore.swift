@@ -14,7 +14,7 @@ final class NodeCore {
     private static let machineTickMilliseconds: UInt64 = 50
     private static let busyTurnMilliseconds: UInt64 = 10
 
-    // Each component refers only to the components that are declared before it.
+    // Each of these components refers only to the components that are declared before it.
     let context: CoreContext
     let cluster: ClusterState
     let peers: Peers
@@ -168,8 +168,8 @@ final class NodeCore {
     private func handleStatusChange(of replica: LocalReplica) -> Bool {
         operations.record(leader: replica.machine.leader, of: replica.partition)
         peerRequests.recordChanges(in: replica.partition)
-        // The journal entry that marks this node as serving precedes all writes that the leader acknowledges from now
-        // on.
+        // Record that this node is serving. That journal entry precedes all writes that the leader acknowledges from
+        // now on.
         if replica.machine.leader != nil { cluster.recordServing() }
         context.logger.debug(
             "partition status changed",
@@ -339,14 +339,14 @@ final class NodeCore {
     }
 
     /// Adopts the identity that the controller assigned. If the node ID or the cluster changes, the records and
-    /// promises of the old identity are wiped, because no quorum depends on them now.
+    /// promises of the old identity are wiped, because no quorum depends on them anymore.
     func adopt(_ assigned: NodeIdentity) {
         guard assigned != cluster.identity else { return }
         let isDifferentIdentity = assigned.node != cluster.me || assigned.cluster != cluster.identity.cluster
         if isDifferentIdentity { replicas.stepAll(.resign) }
-        // The identity is saved before anything is wiped: after a crash in between, a node that has forgotten its
-        // promises must not have the old ID. With a new ID the node is not a replica of the old partitions, and it
-        // wipes each partition when it joins that partition.
+        // The identity is saved before anything is wiped. In the opposite order, a crash between the two steps would
+        // leave a node that has the old ID but has forgotten its promises. Old data under the new ID is harmless: the
+        // node is not a replica of the old partitions, and it wipes each partition when it joins that partition.
         cluster.adopt(assigned)
         if isDifferentIdentity {
             replicas.wipe()

@@ -9,8 +9,8 @@ final class Shutdown {
     private static let transferTimeout: UInt64 = 8_000
     /// After this long without a client operation, the node assumes that no client depends on it.
     private static let idleThreshold: UInt64 = 1_000
-    /// How long operations may keep looking for a leader after the transfer, and how long the final operations may
-    /// take.
+    /// The time limit of two phases: how long operations may keep looking for a leader after the leadership transfer,
+    /// and how long `drainOperations` waits for the operations in progress.
     private static let drainTimeout: UInt64 = 1_000
     private static let checkInterval: UInt64 = 20
 
