@@ -57,9 +57,8 @@ package enum StatusMapping {
         }
     }
 
-    /// Returns whether the transaction's comparisons were all true (`isCommitted`), and the outcomes of the operations
-    /// in the branch that ran. If `isCommitted` is `false`, the `otherwise` branch ran, and its writes have taken
-    /// effect.
+    /// Returns whether the transaction's comparisons were all true, and the outcomes of the operations in the branch
+    /// that ran. If a comparison was false, the `otherwise` branch ran, and its writes have taken effect.
     /// - Throws: a `Problem` if the transaction was not applied, or its outcome is unknown.
     package static func results(
         of outcome: Outcome, to transaction: Transaction
@@ -84,7 +83,7 @@ package enum StatusMapping {
         return unexpectedResultProblem
     }
 
-    /// The problem for the failure of `KeyService.scan`.
+    /// The problem for a failed count or delete of the keys with a prefix (`KeyService.scan`).
     package static func problem(ofScan failure: Outcome) -> Problem {
         if case .rejected(let rejection) = failure { return rejectionProblem(rejection, isWrite: true) }
         return Problem(

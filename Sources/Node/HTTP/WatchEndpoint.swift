@@ -14,7 +14,8 @@ internal import NIOCore
 /// - `reset`: the client should read the current state with `GET /keys`; every change from now on is sent. A reset is
 ///   sent before the first change, and again if changes were lost.
 /// - `heartbeat`: sent once a second, and sooner after changes. Its ID holds the client's position. Sending that ID as
-///   `Last-Event-ID` to any node resumes the stream from there. Events after the last ID are repeated.
+///   `Last-Event-ID` to any node resumes the stream from there, so the client receives again any changes that it had
+///   already received after that ID.
 struct WatchEndpoint {
     private struct MemoryUnavailable: Error {}
 
@@ -52,8 +53,8 @@ struct WatchEndpoint {
                     let bytes = report.changes.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
                     if bytes >= WorkOffloading.minimumBytes { try await Self.reserve(bytes, in: lease) }
                     let text = await WorkOffloading.run(bytes: bytes) { encoder.encodeEvents(of: report) }
-                    // The memory lease can be released, because the text counts against the connection until it has
-                    // been sent.
+                    // The memory lease can be released, because the encoded events count as the connection's memory
+                    // until they have been sent.
                     lease.forceResize(to: 0)
                     if let text { try await writer.write(text) }
                 }

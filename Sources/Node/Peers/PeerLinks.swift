@@ -21,9 +21,10 @@ public protocol PeerLinks: Sendable {
     /// remains available for replication.
     func isCongested(_ node: NodeID) -> Bool
 
-    /// Records the last journal position (`mark`) that a peer announced. If the peer's handshake is later rejected
-    /// because its boot counter is too low, the mark is sent back to the peer. Without the mark, the peer would not
-    /// detect that its data directory was rolled back, and could vote with nodes that are unaware of the rollback.
+    /// Records the last journal position (`mark`) that a peer announced. If this node later rejects the peer's
+    /// handshake because the peer's boot counter is too low, it sends the mark back to the peer. Without the mark, the
+    /// peer would not detect that its data directory was rolled back, and could form a quorum with nodes that are
+    /// unaware of the rollback.
     func remember(_ mark: JournalMark)
 }
 

@@ -21,7 +21,7 @@ public protocol PeerTransport: PeerLinks {
     /// Reconnects to every peer under a new identity.
     func update(identity: NodeIdentity)
 
-    /// Records which live peers cannot reach this node, for `missedBy`.
+    /// Sets `missedBy`: the live peers that cannot reach this node.
     func update(missedBy nodes: [NodeID])
 
     /// The live peers that cannot reach this node's peer address, according to the controller.

@@ -86,7 +86,8 @@ struct BackupScan: Sendable {
     }
 
     /// Advances the scan, and returns the next records for the client.
-    /// - Parameter keysToScan: how many keys to scan if there were no writes since the last step.
+    /// - Parameter keysToScan: the base number of keys to scan. Each write ahead of the scan since the last step adds
+    ///   two, up to `maximumKeysPerStep`.
     /// - Parameter oldestUncommitted: the version of the oldest write that is not in the store yet, because its
     ///   transaction is not committed. The scan waits while the cut includes that write.
     mutating func step(

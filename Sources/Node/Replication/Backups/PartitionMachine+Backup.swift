@@ -2,7 +2,7 @@ public import KVProtocols
 
 /// The leader's part in saving and restoring snapshots.
 extension PartitionMachine {
-    /// The number of point-in-time scans that use memory.
+    /// The number of point-in-time scans that hold records for their clients, or may still queue some.
     public var activeBackups: Int { replica.backups.activeCount }
 
     /// The most bytes that a scan queues for its client before it fails with `.overflowed`.

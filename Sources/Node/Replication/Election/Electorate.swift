@@ -46,7 +46,8 @@ struct Electorate: Hashable, Sendable {
             && (previousMembers == 0 || containsEnough(set, previousMembers, previousQuorum.read))
     }
 
-    /// Whether the set intersects every write quorum. That is enough to find every chosen record, regardless of R.
+    /// Whether the set intersects every write quorum. That is enough to find every chosen record, regardless of the
+    /// size of the read quorum.
     func intersectsEveryWriteQuorum(_ set: Set) -> Bool {
         containsEnough(set, members) { [quorum] in $0 - quorum.write(of: $0) + 1 }
             && (previousMembers == 0

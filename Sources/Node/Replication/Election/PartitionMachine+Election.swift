@@ -131,8 +131,8 @@ extension PartitionMachine {
                 .preVote(membership, isForced: candidacy.isForced), among: ~candidacy.preVotes, header: candidateHeader,
                 in: &turn)
         case .preparing:
-            // The candidate's own promise must be durable before any other node sees the ballot. Its own `promised`
-            // message proves that, because the message is delivered only after the sync.
+            // The candidate's own promise must be durable before any other node sees the ballot. The `promised` message
+            // that it sends to itself proves that, because the message is delivered only once the promise is on disk.
             guard candidacy.promises & replica.ownBit != 0 else { return }
             replica.sendToOthers(
                 .prepare(membership, isForced: candidacy.isForced), among: ~candidacy.promises, in: &turn)

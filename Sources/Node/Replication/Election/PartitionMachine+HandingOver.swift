@@ -100,7 +100,7 @@ extension Leadership {
             others |= Electorate.bit(at: index)
         }
         others &= ~ownBit
-        // A quarantined replica can still make promises and new writes durable in its journal.
+        // A quarantined replica still counts towards quorums, because its journal can store promises and new writes.
         let voters = isCorrupt && !isStopping ? others | ownBit : others
         guard electorate.isReadQuorum(voters), electorate.isWriteQuorum(voters) else { return }
         let successors = electorate.nodes.indices.filter { index in

@@ -133,9 +133,9 @@ extension PartitionMachine {
 
     // MARK: - Recovery
 
-    /// Rule 11: from now on, rejects memberships with a lower epoch, regardless of their source. The state that this
-    /// member reported to the controller therefore stays valid until the membership that the recovery creates arrives.
-    /// Until then, the member continues in its current membership.
+    /// Rule 11 of `docs/maintainers/protocol.md`: from now on, rejects memberships below `epoch`, regardless of their
+    /// source. A recovery sets this fence, so that the state that this member reported to the controller stays valid
+    /// until the recovery's new membership arrives. Meanwhile, the member continues in its current membership.
     mutating func raiseFence(to epoch: UInt64) {
         fence = max(fence, epoch)
         if let pendingMembership, pendingMembership.membership.epoch < fence { self.pendingMembership = nil }
@@ -152,7 +152,8 @@ extension PartitionMachine {
     private mutating func beginRecovery(wasMember: Bool, store: inout some ReplicaStore) {
         let membership = replica.state.membership
         let isRecoveryMove = membership.previousQuorum == .recovery
-        // A partition that lost all replicas is recovered without a move. Only a recovery adds members at epoch 0.
+        // A partition that lost all replicas is recovered without a move. Its new members are recognized by their join
+        // epoch of 0, which only a recovery gives to added members.
         guard isRecoveryMove || !wasMember && membership.joinEpoch(of: replica.localNode) == 0 else { return }
         replica.state.promised = max(replica.state.promised, Ballot(counter: membership.epoch, node: NodeID(0)))
         highestSeenCounter = max(highestSeenCounter, replica.state.promised.counter)
