@@ -22,8 +22,8 @@ public protocol ReplicaStore {
     /// The highest version that the replica had stored when it was quarantined; `nil` if it is not quarantined.
     var quarantine: Version? { get }
 
-    /// The digest's sum for one bucket. Unlike `digest`, it is not altered to show records that failed their checksum.
-    /// O(1).
+    /// The digest's sum for one bucket. `digest` is altered for each record that failed its checksum, so that it
+    /// differs from the other members' digests. This sum is not. O(1).
     func sum(ofBucket bucket: Int) -> UInt64
 
     func version(of key: Key) -> LookupResult<Version>
@@ -61,8 +61,9 @@ public protocol ReplicaStore {
     /// report the store as unreadable.
     var isPrefetching: Bool { get }
 
-    /// The value that a leader writes to mark a key as absent, when the key has no chosen record but some member,
-    /// possibly the leader itself, has an uncommitted one. With `nil`, the leader writes a tombstone.
+    /// The value that a leader writes to mark a key as absent. The leader does so when the key has no chosen record,
+    /// but some member, possibly the leader itself, has a record that was not chosen. With `nil`, the leader writes a
+    /// tombstone.
     var valueOfAbsentKey: [UInt8]? { get }
 
     /// Whether background scans, which no request waits for, may run now.
@@ -75,11 +76,12 @@ public protocol ReplicaStore {
     /// Whether the disk, although it counts as full, can make this many more bytes durable and still store deletes. The
     /// default is `true`.
     func canStoreOnFullDisk(bytes: Int) -> Bool
-    /// Whether the disk may not have space for the unflushed writes, so that further values should wait.
+    /// Whether writes of further values should wait for a flush, because the disk may not have space for the writes
+    /// that are still unflushed.
     var awaitsFlush: Bool { get }
 
-    /// The keys after `after` with their unverified versions; `.zero` is an unreadable version. The page either extends
-    /// to `last` or has at least `limit` entries.
+    /// A page of the keys after `after`, with their unverified versions. A record whose version cannot be read is
+    /// listed with `.zero`. The page either extends to `last` or has at least `limit` entries.
     func versions(after: Key?, through last: Key?, limit: Int) -> LookupResult<WalkPage>
 
     /// Finishes a verified page of keys and versions for sending: records that are known to fail their checksum get the

@@ -17,9 +17,9 @@ extension Leadership {
         compareDigests(of: &replica, in: &turn)
     }
 
-    /// Resends the copies that the member has not acknowledged. A key that has been written in the meantime is removed
-    /// from its page and examined again, so that an acknowledgement of the original message covers everything that
-    /// remains in the page.
+    /// Resends the copies that the member has not acknowledged. A key that has been written since its copy was sent is
+    /// removed from its page and examined again. The resent page is thus a subset of the original one, so a late
+    /// acknowledgement of the original is valid for it too.
     private mutating func resendPages(
         _ repair: Repair, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -90,8 +90,8 @@ extension Leadership {
 
     /// Handles the member's digest and its versions of the keys that either node changed recently.
     ///
-    /// Each write that this node has made since the request is either among those versions or has not reached the
-    /// member. The comparison uses this node's versions as of the request.
+    /// The comparison uses this node's versions as of the request. If a later write of this node has reached the
+    /// member, its key is among those that the member reports.
     mutating func handleRepairVersions(
         _ round: UInt64, _ theirs: RecentVersions?, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
@@ -254,9 +254,9 @@ extension Leadership {
             return .noAction
         }
         if let own, own.version > memberVersion ?? .zero { return .copy(own) }
-        // The key must be overwritten if the member has a record and the leader has none, or an older one. There are
-        // three causes: the member's record was not chosen, a `purge` message to the member was lost, or the member's
-        // record is corrupt and the leader has none.
+        // The key must be overwritten if the member has a record and the leader has either no record or an older one.
+        // There are three causes: the member's record was not chosen, a `purge` message to the member was lost, or the
+        // member's record is corrupt and the leader has none.
         guard own == nil ? memberVersion != nil : memberVersion ?? .zero > own?.version ?? .zero else {
             return .noAction
         }

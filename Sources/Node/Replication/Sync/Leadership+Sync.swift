@@ -3,8 +3,9 @@ import KVProtocols
 /// The sync, in which a new leader learns the chosen record of every key (rule 7 in docs/maintainers/protocol.md).
 /// `Sync` holds the progress.
 extension Leadership {
-    /// Starts the sync once enough members have promised to prove a record chosen. Waits briefly for the promises of
-    /// the other reachable members. If enough of the members' digests match, no sync is needed.
+    /// Starts the sync once the reachable members that have promised are both a read and a write quorum, which is
+    /// enough to prove a record chosen. Waits briefly for the promises of the other reachable members. If enough of the
+    /// members' digests match, no sync is needed.
     mutating func startSyncIfPossible(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard !knowsAllKeys, sync == nil else { return }
         var promised: Electorate.Set = 0

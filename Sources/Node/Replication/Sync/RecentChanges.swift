@@ -22,13 +22,13 @@ struct RecentChanges: Sendable {
     /// The average key length that the list is sized for. With longer keys, it holds fewer changes.
     private static let averageKeyBytes = 64
 
-    /// The minimum number of latest changes for which a key's newest version is remembered, regardless of the capacity.
-    /// With these versions, a member can keep a delayed message from replacing a newer record even if that record is
-    /// corrupt.
+    /// For at least this many of the latest changes, the key and its new version are remembered, regardless of the
+    /// capacity. With these versions, a member can keep a delayed message from replacing a newer record even if that
+    /// record is corrupt.
     static let minimumRememberedCount = 64
 
     let capacity: Int
-    /// The changes up to the mark, if there is one; at most `capacity`.
+    /// The changes up to the mark, if a mark is set; at most `capacity`.
     private(set) var changesBeforeMark: [Change] = []
     /// The changes since the mark, or since the list last overflowed; at most twice `capacity`.
     private(set) var changesSinceMark: [Change] = []
@@ -80,7 +80,7 @@ struct RecentChanges: Sendable {
         changesSinceMark.removeFirst(changesSinceMark.count - kept)
     }
 
-    /// Keeps a stored record in `records`. May be called before or after `record`.
+    /// Keeps a stored record in `records`. The change itself is added separately, before or after this call.
     mutating func rememberRecord(_ key: Key, _ record: Record, _ origin: RecentRecords.Origin) {
         records.append(key, record, origin)
     }

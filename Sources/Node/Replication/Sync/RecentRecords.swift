@@ -68,7 +68,8 @@ struct UnseenChanges: Sendable {
     static let maximumVersions = 1_024
     static let maximumKeys = 1_024
 
-    /// Versions that other members had when this node was elected, and that were higher than its own.
+    /// Versions that other members had when this node was elected, and that were higher than this node's version of the
+    /// same key.
     private(set) var versions: [Version] = []
     /// The keys that this leader wrote before it knew the other members' versions of them, each with the version that
     /// the leader had before the write.

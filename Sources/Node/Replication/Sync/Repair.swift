@@ -48,8 +48,9 @@ struct Repair: Sendable {
     /// The limits for the copies that a member has not acknowledged.
     struct Window {
         let maximumCopies: Int
-        /// The limit for the total size of the copied values; a single larger value is still sent. Clients' writes wait
-        /// behind the copies in flight in this partition and in up to seven others.
+        /// The limit for the total size of the copied values; a single larger value is still sent. The limit is small
+        /// because clients' writes wait behind the copies in flight, and up to eight partitions may be sending copies
+        /// at once.
         let maximumBytes: Int
 
         init(_ settings: MachineSettings, hasNoClientLoad: Bool) {

@@ -11,8 +11,8 @@ struct Sync: Sendable {
     let buckets: UInt64
     /// The comparison of recent changes, which comes first.
     var comparison: RecentComparison?
-    /// The participants' versions of the recently changed keys that have not been compared yet, in descending key
-    /// order.
+    /// The recently changed keys that still have to be resolved, with the participants' versions of them, in descending
+    /// key order. They move to `unresolvedKeys` if resolving them has to wait.
     var keysToResolve: [KeyVersions] = []
     /// Whether the loop that resolves the recently changed keys is running, so that it is not reentered.
     var isResolvingKeys = false
@@ -43,7 +43,8 @@ struct Sync: Sendable {
         sentAt = now
     }
 
-    /// A key and each participant's version of it.
+    /// A key and the participants' versions of it, as (member index, version). A participant that has no record of the
+    /// key is omitted.
     struct KeyVersions: Sendable {
         let key: Key
         let versions: [(Int, Version)]

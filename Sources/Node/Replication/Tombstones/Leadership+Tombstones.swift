@@ -3,7 +3,7 @@ import KVProtocols
 /// Purges tombstones. A tombstone is purged only when the membership has no previous members (no move is in progress)
 /// and every member has that exact tombstone (rule 9 of docs/maintainers/protocol.md).
 extension Leadership {
-    /// The most candidates examined per tick.
+    /// The maximum number of candidates for purging that are examined per tick.
     private static let maximumTombstonesPerTick = 4_096
 
     /// Queues a tombstone as a candidate for purging. If it cannot be queued now, a later search finds it.
@@ -42,7 +42,8 @@ extension Leadership {
     }
 
     /// Queries the members for the candidates whose check is due, and purges the tombstones that every member has. Each
-    /// purge costs the members a disk sync, so small batches wait for more candidates.
+    /// purge costs the members a disk sync, so a small batch waits for more candidates, until an election timeout has
+    /// passed since the previous batch.
     mutating func purgeDueTombstones(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let interval = replica.settings.electionTimeout
         let minimumBatchSize = turn.now >= tombstonesQueriedAt + interval ? 1 : Self.maximumTombstonesPerTick / 2

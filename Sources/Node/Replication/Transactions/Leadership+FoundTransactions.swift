@@ -1,7 +1,8 @@
 import KVProtocols
 
-/// Rule 12: resolves the transaction record left by earlier leaders. The leader determines which transactions may have
-/// been chosen and rolls them forward. Until then, their keys are neither read nor written.
+/// Resolves the inherited transactions: those in the transaction record that earlier leaders left (rule 12 in
+/// docs/maintainers/protocol.md). The leader determines which of them may have been chosen, and rolls those forward.
+/// Their keys are neither read nor written until it has done so.
 extension Leadership {
     /// Handles the transaction record that came with a member's promise.
     ///
@@ -80,9 +81,9 @@ extension Leadership {
 
     /// Rolls forward the listed transactions that may have been chosen, as a single transaction.
     ///
-    /// A transaction cannot have been chosen if one of its keys was written by a later leader or lacks the expected
-    /// version. The leader that wrote that key had seen every chosen transaction record, and would have applied the
-    /// transaction first.
+    /// A transaction cannot have been chosen if one of its keys lacks the expected version, or was written by a later
+    /// leader than the transaction record was. Such a leader had seen every chosen transaction record, and would have
+    /// applied the transaction before writing the key.
     private mutating func rollForward(
         _ register: Register, _ records: [Key: Record], of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>

@@ -7,9 +7,9 @@ extension Leadership {
 
     /// Advances a transaction as far as possible.
     ///
-    /// The transaction waits for in-flight writes, and for keys whose chosen record the leader does not know, one at a
-    /// time. It holds no locks while it waits. It need not wait for other transactions: it may depend on their writes,
-    /// because the transaction record lists it after them.
+    /// The transaction waits for one key at a time, if the key has a write in flight or the leader does not know its
+    /// chosen record. It holds no locks while it waits. It need not wait for other transactions: it may depend on their
+    /// writes, because the transaction record lists it after them.
     mutating func proceed(
         _ waiting: WaitingOperation, _ transaction: Transaction, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
@@ -63,7 +63,8 @@ extension Leadership {
         evaluateTransaction(waiting, transaction, records, uncommittedKey: uncommittedKey, of: &replica, in: &turn)
     }
 
-    /// Whether an unchosen transaction includes the key.
+    /// Whether an unchosen or unresolved transaction includes the key. Unlike `isLocked`, this does not count every key
+    /// as locked while the leader waits for the members' transaction records.
     private func isLockedByTransaction(_ key: Key) -> Bool { transactions.locks[key] != nil }
 
     /// Writes tombstones for a transaction's expired keys. A key that the transaction treats as absent must stay
@@ -123,8 +124,8 @@ extension Leadership {
             return finish(waiting, .rejected(.full), in: &turn)
         }
         let expected = transaction.keys.map { key in
-            // A tombstone may be purged at any time, so the key is expected to be absent. The exception is a tombstone
-            // from an unchosen transaction on which this one depends.
+            // A tombstone may be purged at any time, so a deleted key is expected to be absent. The exception is a
+            // tombstone from an unchosen transaction on which this one depends.
             let expectsAbsent = records[key].map { $0.isTombstone && transactions.withheldWrites[key] == nil } ?? true
             return Register.Expectation(key: key, version: expectsAbsent ? .zero : records[key]?.version ?? .zero)
         }
@@ -231,8 +232,9 @@ extension Leadership {
     private func sendApply(
         for writes: [Range<UInt64>], of replica: ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
-        // The disk sync is not delayed if watchers wait for the writes. Nor is it delayed if the writes are large,
-        // because each transaction record repeats them until they are chosen, which would cost more than a sync.
+        // The members may delay the disk sync for these writes, unless watchers wait for the writes, the leader plans
+        // to step down, or the writes are large. Each transaction record repeats the writes until they are chosen,
+        // which for large writes would cost more than a disk sync.
         let mayWait: Bool =
             changeLog == nil && plannedStepDown == nil && transactions.bytes <= Self.delayedSyncLimitBytes
         for sequences in writes {

@@ -22,8 +22,8 @@ extension Key {
 }
 
 extension Register {
-    /// The listed writes with these sequence numbers under `ballot`; `nil` if any of them is missing.
-    /// Cost: O(log entries + writes in the entries that contain them).
+    /// The listed writes with these sequence numbers under `ballot`; `nil` if any of them is missing. Cost:
+    /// O(log(entries) + writes in the entries that contain them).
     package func writes(_ sequences: Range<UInt64>, of ballot: Ballot) -> [KeyRecord]? {
         var (index, end): (Int, Int) = (0, entries.count)
         while index < end {

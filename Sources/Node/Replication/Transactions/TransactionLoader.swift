@@ -20,7 +20,7 @@ struct TransactionLoader {
         for case .get(let key) in transaction.otherwise { readKeys.insert(key) }
     }
 
-    /// Whether the gets loaded so far exceed the transaction's limit.
+    /// Whether the values loaded so far for the transaction's gets exceed its read limit.
     var isOverLimit: Bool {
         if let limit = transaction.readLimit, readBytes > Int(limit) { return true }
         return readBytes > Transaction.maximumReadBytes && readValueCount > 1

@@ -42,7 +42,7 @@ struct Transactions: Sendable {
     var takeover = TakeoverState.awaitingReports([:])
     /// The keys of inherited transactions that a read quorum has yet to report, while `takeover` is `.resolving`.
     var unreportedKeys: Set<Key> = []
-    /// The newest records of the keys that a read quorum has reported so far.
+    /// For each key that a read quorum has reported so far, the newest record reported.
     var reportedRecords: [Key: Record] = [:]
     /// The open transactions, in the order of their writes. This is a slice, because they usually finish in that order.
     private(set) var open: ArraySlice<OpenTransaction> = []

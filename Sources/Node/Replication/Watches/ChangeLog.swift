@@ -13,8 +13,8 @@ struct ChangeLog: Sendable {
     /// The time in milliseconds without a watch request after which the watchers are assumed to be gone.
     static let idleTimeout: UInt64 = 30_000
 
-    /// The version after which the log starts. The log contains every chosen change after this version, up to
-    /// `nextSequence`.
+    /// The version after which the log starts. The log contains every chosen change after this version and before the
+    /// proposal `nextSequence`.
     private(set) var startVersion: Version
     /// The changes in ascending order of versions.
     private var entries: [ChosenChange] = []
@@ -22,12 +22,12 @@ struct ChangeLog: Sendable {
     /// The sequence number of the next proposal to report. All earlier proposals are chosen.
     private(set) var nextSequence: UInt64
     /// The last proposal made before the log was created. Nothing is reported until all proposals up to it are chosen,
-    /// because they replaced records that can no longer be reported.
+    /// because the records that those proposals replaced can no longer be reported.
     let lastSequenceBeforeCreation: UInt64
     private(set) var lastRequestAt: UInt64
     private var prefixes = WatchedPrefixes()
-    /// The versions that watchers have presented with the ballot of a later leader, of which this leader knows nothing.
-    /// Each is mapped to the confirmation round that will show whether that later leader exists.
+    /// Watchers' positions that have a higher ballot than this leader's, and so suggest a later leader that this one
+    /// does not know of. Each is mapped to the confirmation round that will show whether that later leader exists.
     private(set) var unverifiedVersions: [Version: UInt64] = [:]
     private static let maximumUnverifiedVersions = 256
     /// Whether the log has no watchers yet, and exists only to continue the previous leader's log if that log arrives.
@@ -51,7 +51,7 @@ struct ChangeLog: Sendable {
 
     /// Records a watch request for the keys with this prefix.
     mutating func recordWatchRequest(_ prefix: [UInt8], now: UInt64) {
-        // Looking for unwatched prefixes once a second is enough.
+        // It is enough to remove the prefixes without watchers once a second.
         if now / 1_000 != lastRequestAt / 1_000 {
             prefixes.removePrefixes(unwatchedSince: now - min(now, Self.idleTimeout))
         }
@@ -68,8 +68,9 @@ struct ChangeLog: Sendable {
     /// request only.
     mutating func endLaterLeaderCheck(of version: Version) { unverifiedVersions[version] = nil }
 
-    /// Appends the proposal `nextSequence`, which has been chosen. `change` is `nil` for a put with
-    /// `Condition.renewal` that left the value unchanged, or if the proposal's record was already reported or replaced.
+    /// Advances past the proposal `nextSequence`, which has been chosen, and appends its change. `change` is `nil` for
+    /// a put with `Condition.renewal` that left the value unchanged, or if the proposal's record was already reported
+    /// or replaced.
     mutating func appendChosen(_ change: ChosenChange?) {
         nextSequence += 1
         // Writes to probe keys are left out, because their large values would displace the changes that watchers still
@@ -134,8 +135,8 @@ struct ChangeLog: Sendable {
         entries.removeFirst(dropped)
     }
 
-    /// The changes after `version`, oldest first, and whether no further changes follow. Returns at most `limit`,
-    /// except to complete a transaction. O(log entries + changes returned).
+    /// The changes after `version`, oldest first. `areAll` is `true` if no further changes follow. Returns at most
+    /// `limit`, except to complete a transaction. O(log(entries) + changes returned).
     func changes(after version: Version, limit: Int) -> (changes: ArraySlice<ChosenChange>, areAll: Bool) {
         var low = 0
         var high = entries.count
