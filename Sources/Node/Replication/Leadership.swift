@@ -18,7 +18,8 @@ struct Leadership: Sendable {
     /// Whether, since the last tick, the leader has had to postpone storing an earlier leader's writes or transactions
     /// for lack of disk space; see `ReplicaState.mustPostponeWrites`.
     var lacksDiskSpaceForSync = false
-    /// The confirmation round that shows which members could take over from this node, and when it was requested.
+    /// The confirmation round whose responses show which members could take over from this node, and the time at which
+    /// the round was requested.
     var successorPoll: (round: UInt64, at: UInt64)?
 
     var proposals = Proposals()
@@ -31,7 +32,7 @@ struct Leadership: Sendable {
     var routing = RoundRouting()
 
     // The state for learning each key's chosen record.
-    /// This node's digest at the time of its own promise, before any write of this ballot.
+    /// This node's digest at the time of its own promise, before any write under this ballot.
     let digestAtElection: PartitionDigest
     var knownKeys = KnownKeys()
     var queries: [Key: KeyQuery] = [:]

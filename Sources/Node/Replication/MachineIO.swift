@@ -18,8 +18,8 @@ public enum Input: Sendable {
     case versionFloor(UInt64)
     /// The cluster's policy, which applies to memberships without quorum sizes of their own.
     case policy(ReplicationPolicy)
-    /// The connection to a peer closed, or the peer has stopped responding. This is a hint not to rely on that peer,
-    /// and to start an election if the peer was the leader.
+    /// The connection to a peer closed, or the peer has stopped responding. This is a hint: the machine stops relying
+    /// on that peer, and schedules an election if the peer was the leader.
     case peerLost(NodeID)
     case peerBack(NodeID)
     /// The key's stored record failed verification, outside of any request for it.
@@ -36,8 +36,9 @@ public enum Input: Sendable {
     case disk(isFull: Bool)
     /// The nodes that are shutting down, possibly including this one. Such a node leads only if no other can.
     case leaving([NodeID])
-    /// Sets whether this leader may begin to repair a member, which is allowed by default. A repair in progress
-    /// continues. `hasNoClientLoad` means that no client currently needs the node, so more copies may be in flight.
+    /// `isAllowed` sets whether this leader may begin to repair a member; by default it may. A repair in progress
+    /// continues either way. `hasNoClientLoad` means that no client currently needs the node, so more copies may be in
+    /// flight.
     case repair(isAllowed: Bool, hasNoClientLoad: Bool)
     /// Time has passed. Must be delivered at least every 50 ms.
     case tick
@@ -153,8 +154,8 @@ public struct MachineSettings: Hashable, Sendable {
     public var repairWindow = 32
     /// The factor by which `repairWindow` grows while no client would wait behind the copies.
     public var idleRepairFactor = 32
-    /// The number of recent changes kept per partition. If members differ in older changes, a walk is needed to find
-    /// those keys.
+    /// The number of recent changes kept per partition. If members differ in older changes, finding those keys takes a
+    /// walk (a comparison of the members' keys, in key order).
     public var recentChanges = 512
     /// A replica divides its keys into ranges of this many keys, and keeps a checksum for each range. Attesting a key
     /// (checking its record against the checksum) scans the key's range. Each range takes about 140 bytes of memory.
@@ -168,12 +169,12 @@ public struct MachineSettings: Hashable, Sendable {
 
     public init() {}
 
-    /// Creates the settings for a node in a cluster with this many partitions. With fewer partitions, a member may be
-    /// down for longer without needing a walk afterwards.
+    /// Creates the settings for a node in a cluster with this many partitions. With fewer partitions, each keeps more
+    /// recent changes, so a member may be down for longer without needing a walk afterwards.
     ///
-    /// With up to 1,024 partitions, a node keeps 131,072 recent changes in total, or up to three times as many around a
-    /// `RecentChanges.Mark`. Each change takes about 130 bytes of memory if keys are short. With more partitions, each
-    /// partition keeps 128 changes.
+    /// With up to 1,024 partitions, a node keeps at most 131,072 recent changes in total, or up to three times as many
+    /// while it keeps the changes both before and after a `RecentChanges.Mark`. Each change takes about 130 bytes of
+    /// memory if keys are short. With more partitions, each partition keeps 128 changes.
     public init(partitions: Int) {
         recentChanges = min(2_048, max(128, (1 << 17) / max(1, partitions)))
     }

@@ -45,8 +45,9 @@ public enum Message: Hashable, Sendable {
     /// The response to `accept` or `register`: the record whose version consists of the header's ballot and this
     /// sequence number is durable.
     case accepted(sequence: UInt64)
-    /// Equivalent to an `accept` for each of these sequence numbers. The member takes the records from its transaction
-    /// record. With `mayWait`, no client waits for the records, so they may share a later disk sync.
+    /// Equivalent to an `accept` for each of these sequence numbers, but the member takes the key-value records from
+    /// its stored transaction record. With `mayWait`, no client waits for these records, so they may share a later disk
+    /// sync.
     case apply(Range<UInt64>, mayWait: Bool)
     /// Like an `accepted` for each of these sequence numbers.
     case applied(Range<UInt64>)
@@ -57,7 +58,7 @@ public enum Message: Hashable, Sendable {
     case copyAll(round: UInt64, [KeyRecord])
     /// The response to `copyAll`: every record of that round, or a newer record of its key, is durable.
     case copiedAll(round: UInt64)
-    /// Requests confirmation that the member still accepts the ballot. Also serves as the leader's heartbeat.
+    /// Requests confirmation that the member still accepts the header's ballot. Also serves as the leader's heartbeat.
     case confirm(round: UInt64)
     case confirmed(round: UInt64)
     /// Like `confirm`, but also checks that the member has the versions that the claim describes. The member responds
@@ -127,13 +128,13 @@ public struct Rejection: Hashable, Sendable {
     public enum Reason: UInt8, Hashable, Sendable {
         /// The member has promised a higher ballot.
         case ballot
-        /// The sender's membership differs from this member's.
+        /// The rejected message has a different membership epoch from the rejecting member.
         case membership
-        /// The sender's purge epoch is too low.
+        /// The rejected message's purge epoch is too low.
         case purgeEpoch
         /// The member knows a live leader.
         case leaderAlive
-        /// The member's records are corrupt in the requested page of a walk, so it abstains.
+        /// The member's records in the requested page of a walk are corrupt, so it cannot supply that page.
         case storage
     }
 

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// How a member handles messages: the fences, which apply to every rule, and the promises and writes of rules 1, 2, 8
-/// and 9. The fences and the numbered rules are defined in docs/maintainers/protocol.md.
+/// How a member handles messages: the fences, which are the checks of a message's epoch, ballot and purge epoch, and
+/// the member's side of the numbered rules. Both are defined in docs/maintainers/protocol.md.
 extension PartitionMachine {
     /// The amount by which one message can raise `counterCeiling`.
     private static let counterCeilingStep: UInt64 = 1 << 20
@@ -91,8 +91,9 @@ extension PartitionMachine {
         }
     }
 
-    /// Whether the message passes this member's fences. If not, the member responds with its own state. A higher ballot
-    /// or purge epoch is saved, and the caller's response must wait until that is durable.
+    /// Whether the message passes this member's fences. A message with the wrong epoch, or with a lower ballot or purge
+    /// epoch, gets a response with this member's state. A higher ballot or purge epoch is saved, and the caller's
+    /// response must wait until that is durable.
     private mutating func passesFences(
         _ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>
     ) -> Bool {

@@ -13,8 +13,8 @@ extension PartitionMachine {
     /// quarantine.
     public var isQuarantined: Bool { replica.integrity.isQuarantined }
     public var integrityWork: IntegrityWork { replica.integrity.pendingWork }
-    /// How often the versions that a leader sent for verification differed from this replica's versions, although both
-    /// replicas were given the same records.
+    /// How often the versions that a leader sent for verification differed from this replica's versions, although the
+    /// digests show that both replicas had stored the same records.
     public var verificationMismatchCount: UInt64 { replica.claimMismatchCount }
 
     /// The ballot under which this machine leads; `nil` when it does not.
@@ -43,8 +43,8 @@ extension PartitionMachine {
     ///
     /// A member that is only briefly behind is not listed. A member that has not acknowledged a chosen proposal is
     /// listed after two resends without a response. This node itself is listed in three cases: its own disk has been
-    /// busy for the duration of two resends, it is quarantined, or it is running the integrity check that precedes
-    /// dropping a replica. Cost: O(writes that some member has not acknowledged).
+    /// busy for the duration of two resends, it is quarantined, or it is running the integrity check that precedes a
+    /// reduction in the number of members. Cost: O(writes that some member has not acknowledged).
     public var lagging: [NodeID] {
         guard let leadership else { return [] }
         let electorate = replica.electorate
@@ -65,7 +65,7 @@ extension PartitionMachine {
     package var awaitedMembers: [NodeID] {
         guard let leadership else { return [] }
         let proposals: Proposals = leadership.proposals
-        // No member has seen a transaction's writes while its transaction record is uncommitted.
+        // Skip the withheld writes of transactions: they are not sent to any member until their transaction is chosen.
         let oldest: UInt64 =
             (proposals.firstUnchosen..<proposals.next).first {
                 !proposals.isChosen($0) && proposals[$0].transactionRole != .withheld
@@ -95,8 +95,8 @@ extension PartitionMachine {
     /// For simulators and tests, between steps. Servers do not call it, because it visits every pending operation.
     public func checkInvariants() -> [String] { leadership?.checkInvariants(electorate: replica.electorate) ?? [] }
 
-    /// Returns the changes after `version`, for watchers. If `version` is `nil`, returns only the version from which
-    /// changes can be reported. Every write that is acknowledged from then on will be reported.
+    /// Returns the changes after `version`, for watchers. If `version` is `nil`, returns no changes, only a version at
+    /// which a watch can start. Every write that is acknowledged after this call will be reported.
     ///
     /// Cost: logarithmic in the size of the change log. If `version` is older than the change log, as after an
     /// election, the cost is O(`MachineSettings.recentChanges`) plus one lookup in the store for each change found.

@@ -31,7 +31,8 @@ public struct PartitionMachine: Sendable {
     var highestSeenCounter: UInt64
     /// The highest ballot or epoch that is accepted from a peer.
     var counterCeiling: UInt64 = CounterRange.plausibleLimit
-    /// When this node last asked the leader to transfer leadership to it, or learned of a new leader.
+    /// The later of two times: when this node last asked the leader to transfer leadership to it, and when it last
+    /// learned of a new leader.
     var leadershipRequestedAt: UInt64
     /// This node's most recently ended leadership; `nil` if there is none, or if that leadership left the tombstone of
     /// an expired key uncommitted.
@@ -51,9 +52,9 @@ public struct PartitionMachine: Sendable {
         set { replica.sendsApply = newValue }
     }
 
-    /// The nodes whose disks are full. A leader does not transfer leadership to them. It rejects queued writes of
-    /// values if its own disk is full, or if it needs a full node for a write quorum. No safety rule depends on this
-    /// list.
+    /// The nodes whose disks are full. A leader does not transfer leadership to them. The leader rejects queued writes
+    /// that store a value if its own disk is full, or if a write quorum would need one of these nodes. No safety rule
+    /// depends on this list.
     package var fullNodes: [NodeID] {
         get { replica.fullNodes }
         set { replica.fullNodes = newValue }
@@ -166,8 +167,8 @@ public struct PartitionMachine: Sendable {
             // can run for election.
             return resign(in: &turn)
         }
-        // This leader could transfer leadership only after its sync, but has no disk space for the sync. It resigns, so
-        // that a member with free space is elected.
+        // This leader could transfer leadership only after its sync, but has no disk space for the records that the
+        // sync must store. It resigns, so that a member with free space is elected.
         if leadership?.lacksDiskSpaceForSync == true, fullNodes.contains(replica.localNode), replica.hasQuorumWithSpace
         {
             return resign(in: &turn)

@@ -13,8 +13,8 @@ extension ReplicaState {
         claims.recordWrite(key, record.version)
         let bucket = PartitionDigest.bucket(of: key)
         let before = store.sum(ofBucket: bucket)
-        // No member writes an older version over a newer one. If the stored version is newer, it is therefore a result
-        // of corruption, and was never added to the digest.
+        // No member writes an older version over a newer one. A stored version that is newer than `record` must
+        // therefore be a result of corruption, and was never added to the digest.
         if case .found(let old) = storedVersion, old > record.version {
             store.put(key, record, replacing: .corrupt)
         } else {
@@ -65,9 +65,9 @@ extension ReplicaState {
             return false
         case .corrupt:
             // The stored record is corrupt, but a delayed record must still not replace a newer record from the same
-            // leader, because the newer record may have been chosen with this node's vote. Once a higher ballot is
-            // promised this no longer matters, because the later leader knows every chosen record without this node's
-            // response.
+            // leader, because the newer record may have been chosen with this node's vote. Once this node has promised
+            // a higher ballot than the newer record's, replacing that record is safe, because the later leader knows
+            // every chosen record without this node's response.
             if let newest = recentChanges.newest(of: key), newest > record.version, newest.ballot >= state.promised {
                 return false
             }
@@ -121,7 +121,8 @@ extension ReplicaState {
         recentChanges.setMark(state.promised, digest: store.digest)
     }
 
-    /// This node's digest at the time when it first promised this ballot; after a restart, the current digest.
+    /// This node's digest at the time when it first promised the ballot `state.promised`; after a restart, the current
+    /// digest.
     mutating func digestAtPromise(store: some ReplicaStore) -> PartitionDigest {
         if recentChanges.mark?.ballot != state.promised { markRecentChanges(store: store) }
         return recentChanges.mark?.digest ?? store.digest

@@ -37,7 +37,8 @@ struct ReplicaState: Sendable {
     var fullNodes: [NodeID] = []
     /// The nodes that are shutting down.
     var stoppingNodes: [NodeID] = []
-    /// The time until which this node keeps a leadership that it would otherwise transfer.
+    /// The time until which this node does not try again to transfer its leadership because of a full disk or a
+    /// quarantine.
     var keepsLeadershipUntil: UInt64 = 0
     private var lastSyncRound: UInt64 = 0
     private var lastQueryRound: UInt64 = 0
@@ -54,8 +55,8 @@ struct ReplicaState: Sendable {
             capacity: settings.recentChanges,
             lastChanges: store.lastChanges(limit: max(settings.recentChanges, RecentChanges.minimumRememberedCount)),
             // The version after which the list of recent changes is complete. An empty member has no such version,
-            // because it may have joined after many changes. A member with records may have missed changes since its
-            // last promise.
+            // because it may have joined after many changes. For a member with records, the version is at least the
+            // start of the ballot that it last promised, because it may have missed changes.
             highestVersion: store.digest == PartitionDigest()
                 ? nil : max(store.highestVersion, Version(ballot: state.promised, sequence: 0)))
     }
@@ -110,7 +111,7 @@ struct ReplicaState: Sendable {
     }
 
     /// Whether a new leader must postpone storing an earlier leader's writes for lack of disk space. Those writes would
-    /// block the journal, which all partitions share, and with it the deletes that could free space.
+    /// block the journal, which all partitions share, and so would also block the deletes that could free space.
     func mustPostponeWrites(bytes: @autoclosure () -> Int, store: some ReplicaStore) -> Bool {
         fullNodes.contains(localNode) ? !store.canStoreOnFullDisk(bytes: bytes()) : store.awaitsFlush && bytes() > 0
     }
@@ -145,10 +146,12 @@ struct ReplicaState: Sendable {
         return found
     }
 
-    /// Whether this replica holds exactly this tombstone, and the tombstone's key range matches its checksum. The range
-    /// must be checked because a corrupt backend may have been hiding an older record of the key when the tombstone was
-    /// written. That record would still be included in the checksum, and would pass as intact if it reappeared after
-    /// the purge.
+    /// Whether this replica holds exactly this tombstone, and the key range that contains it matches its checksum. Also
+    /// returns `false` if there is no time for the check now.
+    ///
+    /// The range must be checked because a corrupt backend may have been hiding an older record of the key when the
+    /// tombstone was written. That record would still be included in the checksum, and would pass as intact if it
+    /// reappeared after the purge.
     mutating func mayPurge(_ key: Key, _ tombstone: Version, store: some ReplicaStore) -> Bool {
         guard store.hasTimeInTurn, integrity.isCached(key) || store.hasTimeForScans else { return false }
         guard store.hasTombstone(key, tombstone), case .intact = attest(key, is: tombstone, store: store) else {

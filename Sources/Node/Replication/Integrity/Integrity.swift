@@ -2,7 +2,7 @@ import KVProtocols
 
 /// Checks a replica's backend against its digest (rule 13 in docs/maintainers/protocol.md).
 ///
-/// To attest a result of the backend is to scan the key range that contains it, and to compare that range with its
+/// To *attest* a lookup's result is to scan the key range that contains the key, and to compare that range with its
 /// checksum in `RangeSums`. A replica attests its backend's results before a leader acts on them, and is quarantined if
 /// an attestation fails.
 struct Integrity: Sendable {
@@ -28,7 +28,8 @@ struct Integrity: Sendable {
     private var salvage: Salvage?
     private let keysPerPage: Int
 
-    /// Starts with an integrity check, which divides the partition into ranges.
+    /// Loads the checksum total from the store's digest. Unless the total is 0, it also schedules an integrity check,
+    /// which divides the partition into ranges.
     init(rangeKeys: Int, store: some ReplicaStore) {
         let total = (0..<PartitionDigest.bucketCount).reduce(0) { $0 &+ store.sum(ofBucket: $1) }
         ranges = RangeSums(total: total, keysPerRange: rangeKeys)
@@ -38,8 +39,8 @@ struct Integrity: Sendable {
     }
 
     var isQuarantined: Bool { quarantineVersion != nil }
-    /// Whether a request or a partition move is waiting for the integrity check in progress. It is `false` for routine
-    /// checks, because they can follow each other without a pause.
+    /// Whether an integrity check is in progress, and a request or a partition move is waiting for it. Routine checks
+    /// do not count, because they can follow each other without a pause.
     var isCheckAwaited: Bool { isChecking && isAwaited }
     /// The number of ranges. It grows with each page of a long range that is being split.
     var rangeCount: Int { ranges.count }
@@ -123,7 +124,7 @@ struct Integrity: Sendable {
     }
 
     private mutating func attestBySalvage(_ key: Key, is version: Version?) -> Attestation<Void> {
-        // The detected corruption does not affect later writes, so a client can overwrite a lost key.
+        // A record written after the quarantine began counts as intact, so a client can overwrite a lost key.
         if let version, let quarantineVersion, version > quarantineVersion { return .intact(()) }
         if salvage == nil { salvage = Salvage() }
         guard let suspects = salvage?.suspectBuckets else { return .pending }

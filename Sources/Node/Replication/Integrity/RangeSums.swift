@@ -73,7 +73,8 @@ struct RangeSums: Sendable {
         return isBeingSplit ? .pending : scan(index, keys: keys, store: store)
     }
 
-    /// Like `verify`, but also continues splitting a long range. A page may then start later than `key`.
+    /// Like `verify`, but also continues splitting a long range. It skips the provisional pieces, so the returned page
+    /// may omit the first keys after `key`.
     mutating func verifyOrSplit(after key: Key?, keys: Int, store: some ReplicaStore) -> VerificationResult {
         var index = index(after: key)
         while ranges[index].state == .provisional { index += 1 }

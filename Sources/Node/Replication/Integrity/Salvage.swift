@@ -1,8 +1,8 @@
 import KVProtocols
 
 /// Narrows corruption down to digest buckets, so that a replica without peers can serve the keys of all other buckets.
-/// `RangeSums` cannot locate corruption that predates the start of the process, because it then has only one sum, for
-/// the whole partition.
+/// `RangeSums` cannot locate corruption that predates the start of the process, because it starts with only one sum,
+/// for the whole partition.
 struct Salvage: Sendable {
     /// A bit mask of the buckets whose records differ from the digest; `nil` until the first scan has finished.
     private(set) var suspectBuckets: UInt64?

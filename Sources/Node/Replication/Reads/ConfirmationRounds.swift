@@ -23,7 +23,8 @@ struct ConfirmationRounds: Sendable {
 
     func lastRound(respondedBy member: Int) -> UInt64 { respondedRounds[member] }
 
-    /// Whether the round has been sent or requested. An operation that waited for any other round might wait forever.
+    /// Whether the round has been sent or requested. Operations may wait only for such rounds, because any other round
+    /// might never be sent.
     func isScheduled(_ round: UInt64) -> Bool { round <= (isRoundRequested ? nextRound : lastSentRound) }
 
     /// Requests a round that starts after this call, and returns its number.

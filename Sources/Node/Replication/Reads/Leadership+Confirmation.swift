@@ -45,6 +45,7 @@ extension Leadership {
     }
 
     /// Handles a member's confirmation that it still accepted this ballot in that round.
+    /// - Parameter isVerified: whether the member also confirmed the round's `VersionClaim`.
     mutating func handleConfirmation(
         _ round: UInt64, isVerified: Bool, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>

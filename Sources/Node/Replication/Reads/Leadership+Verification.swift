@@ -18,9 +18,9 @@ extension Leadership {
         replica.verifiesReads && !replica.electorate.isReadQuorum(ownBit) && !replica.integrity.isQuarantined
     }
 
-    /// Adds the operation's keys to the claim of the next round, each key only once. Many keys take several rounds, so
-    /// that they do not block any replica's event loop for long. Returns whether the operation was queued to wait for
-    /// the response to a claim.
+    /// Adds the operation's keys to the claim of the next round, each key only once. An operation with many keys is
+    /// spread over several rounds, so that it does not block any replica's event loop for long. Returns whether the
+    /// operation was queued to wait for the response to a claim.
     mutating func claimVersions(
         _ waiting: inout WaitingOperation, _ keys: some RandomAccessCollection<Key>, of replica: inout ReplicaState
     ) -> Bool {

@@ -12,8 +12,8 @@ struct PendingReads: Sendable {
         let lastAwaitedSequence: UInt64
     }
 
-    /// The limit for the total size of the values in `reads`. Further reads wait until their keys have no writes in
-    /// flight.
+    /// The limit for the total size of the values in `reads`. At the limit, a read is not added, and instead waits
+    /// until its keys have no writes in flight.
     private static let maximumBytes = 16 << 20
 
     private(set) var reads: ArraySlice<Read> = []

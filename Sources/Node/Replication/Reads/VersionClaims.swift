@@ -7,9 +7,9 @@ public struct VersionClaim: Hashable, Sendable {
     public static let maximumKeys = 32_768
 
     public var keys: [Key]
-    /// A checksum of the digest buckets that contain the keys. Replicas with the same checksum were given the same
-    /// records. Without this comparison, a lagging replica could confirm a stale version that the leader's store also
-    /// returns.
+    /// A checksum of the digest buckets that contain the keys (not a bit mask of buckets). Replicas with the same
+    /// checksum have stored the same records in those buckets. Without comparing this checksum, a lagging replica could
+    /// confirm a stale version that the leader's corrupt store also returns.
     public var buckets: UInt64
     /// A checksum of the versions that the store returns for the keys.
     public var versions: UInt64
@@ -20,7 +20,8 @@ public struct VersionClaim: Hashable, Sendable {
         self.versions = versions
     }
 
-    /// Computes the claim that this store would make. Looks up each key once, and passes the result to `note`.
+    /// Computes the claim that this store would make. Looks up each key once, and passes the key and its version to
+    /// `note`.
     init(_ keys: [Key], store: some ReplicaStore, note: (Key, Version?) -> Void = { _, _ in }) {
         self.init(keys: keys, buckets: 0, versions: 0)
         for key in keys {
@@ -54,7 +55,7 @@ struct VersionClaims: Sendable {
     private var entries: [Key: Entry] = [:]
     private var unsentKeys: [Key] = []
     private var openClaims: [SentClaim] = []
-    /// The last closed round. All claims up to it have been confirmed or removed.
+    /// The last round whose claim is no longer awaited. All claims up to this round have been confirmed or dropped.
     private var lastClosedRound: UInt64 = 0
 
     var isEmpty: Bool { entries.isEmpty }
