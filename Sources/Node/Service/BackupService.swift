@@ -10,8 +10,8 @@ package final class BackupService: Sendable {
     /// counter. The maximum is far below the protocol's limit, so that elections and recoveries can still raise the
     /// counter.
     package static let versionFloorRange = 1...(1 << 61)
-    /// The highest floor that needs no admin permission. Versions never decrease, so only an administrator may raise
-    /// them to where a `Double` is about to lose precision.
+    /// The highest floor that needs no admin permission. A higher floor brings the ballot counter close to 2^53, above
+    /// which a `Double` loses precision. That cannot be undone, because versions never decrease.
     private static let highestUnprivilegedFloor = 1 << 52
 
     private let node: any NodeService
@@ -57,7 +57,8 @@ package final class BackupService: Sendable {
 
     private func read(_ partition: PartitionID, _ request: BackupRequest, as grant: Grant) async -> BackupReply {
         // A start cursor begins a new scan and sets its priority, so only this service may create one, never the
-        // client. A leader of an older release responds to it with `.lost`, and then gets the request without a cursor.
+        // client. A leader of an older release responds to a start cursor with `.lost`. The request is then sent again
+        // without a cursor.
         guard request.cursor?.isStart != true else { return BackupReply(.lost) }
         if request.cursor == nil {
             var start = request

@@ -13,7 +13,7 @@ package final class BatchRun: Sendable {
 
     package typealias Consumer = @Sendable (_ results: [Result], _ isLast: Bool) -> Void
 
-    /// The maximum number of operations in flight. It is exceeded only if they are all stalled; see `stallTimeout`.
+    /// The maximum number of operations in flight. It is exceeded only if none of them finishes for `stallTimeout`.
     static let window: Int = 64
     /// After this time without a result, another `window` of operations starts, so that an unavailable partition cannot
     /// hold up the other keys.
@@ -58,8 +58,8 @@ package final class BatchRun: Sendable {
     /// - Parameters:
     ///   - isOrdered: whether operations on the same key run one after another.
     ///   - window: the maximum number of operations in flight.
-    ///   - onResult: called after each operation. Set only for a read-only token, whose batch never has more than one
-    ///     window of operations in flight.
+    ///   - onResult: called after each operation, with `true` if it was the last to finish. Set only for a read-only
+    ///     token, whose batch never has more than one window of operations in flight.
     init(
         _ operations: [Operation], on node: any NodeService, isOrdered: Bool, window: Int,
         deadline: BatchDeadline, lease: MemoryLease, onResult: ReadOnlyBatchLimiter.Release?

@@ -3,8 +3,8 @@ internal import KVProtocols
 
 /// The keys from `start` up to, but not including, `end`, in byte order.
 ///
-/// The node that receives the client's request applies the range to the leaders' pages, so other nodes need no support
-/// for ranges.
+/// The node that receives the client's request applies the range to the pages of keys that the leaders return, so other
+/// nodes need no support for ranges.
 package struct KeyRange: Sendable {
     package static let all = KeyRange(keyBeforeStart: nil, end: nil)
 

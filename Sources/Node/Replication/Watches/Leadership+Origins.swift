@@ -20,8 +20,8 @@ extension Leadership {
         return .written
     }
 
-    /// Records the newest version of the key that any member reported. Must be called before that version is accepted
-    /// as chosen, or restamped.
+    /// Records the newest version of the key that any member reported. Must be called before the leader either treats
+    /// that version as chosen or restamps it.
     func recordNewestReportedVersion(
         _ key: Key, _ version: Version, recent: inout RecentChanges, store: some ReplicaStore
     ) {

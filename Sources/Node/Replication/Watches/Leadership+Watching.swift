@@ -36,8 +36,8 @@ extension Leadership {
         {
             return response
         }
-        // Copy only the numbers, not the log. While a copy of the log exists, the next change to the log would copy all
-        // its entries.
+        // Copy only the log's bounds, not the log. While a copy of the log exists, the next change to the log would
+        // copy all its entries.
         guard let (next, floor) = changeLog.map({ ($0.nextSequence, $0.startVersion) }),
             changeLog?.awaitsEarlierProposals == false
         else { return .notYet }
@@ -145,8 +145,8 @@ extension Leadership {
     /// Given all records of one key in ascending order, returns those that took effect: the newest record, and each
     /// earlier record on which its successor was based. The result is `nil` if that cannot be determined.
     ///
-    /// A leader evaluates each write against the previous write, so the writes of one ballot take effect together or
-    /// not at all. For each record that this node had when it was elected, there are three cases:
+    /// A leader evaluates each write against the previous write. If a write took effect, so did the key's earlier
+    /// writes under the same ballot. For each record that this node had when it was elected, there are three cases:
     ///
     /// - The record was chosen.
     /// - This node restamped the record.
@@ -207,8 +207,9 @@ extension Leadership {
         guard replica.logTransfer.isEnabled, let changeLog, !changeLog.isProvisional,
             changeLog.nextSequence == proposals.next
         else { return }
-        // The size limit, like `recentChanges`, is lower in a cluster with more partitions, because a node that shuts
-        // down sends the logs of all partitions that it leads over the same peer connections.
+        // The size limit is derived from the `recentChanges` setting, so it is lower in a cluster with more partitions.
+        // This matters because a node that shuts down sends the logs of all partitions that it leads over the same peer
+        // connections.
         replica.logTransfer.saveLog(
             changeLog.history(under: ballot, maximumBytes: replica.settings.recentChanges * 128),
             epoch: replica.state.membership.epoch)

@@ -76,7 +76,8 @@ struct LogTransfer: Sendable {
     /// Records what `node` reported with its promise for `ballot`: the last leader that it followed, and any saved log.
     mutating func receive(_ leader: Ballot, _ history: ChangeHistory?, from node: NodeID, for ballot: Ballot) {
         guard var current = election, current.ballot == ballot else { return }
-        // Keep the lowest ballot, because a repeated promise can report the new leader itself.
+        // Keep the lowest ballot. When a replica repeats its promise, it may already follow the new leader, and then
+        // reports that leader's ballot.
         current.followedBallots[node] = min(leader, current.followedBallots[node] ?? leader)
         if !current.isHistoryTaken, let end = history?.lastVersions.last, end.ballot < ballot,
             end > current.history?.lastVersions.last ?? .zero

@@ -1,6 +1,9 @@
 import KVProtocols
 
 /// Support for watches: determines whether this node has every change since a version, and lists those changes.
+///
+/// The list of changes is `changesBeforeMark` followed by `changesSinceMark`. The point that divides them (`Mark`) does
+/// not matter for watches.
 extension RecentChanges {
     /// Clears the list of recent changes when the partition's records are wiped. No changes can be reported until
     /// `beginBallot` is called, because until then records may be chosen and purged without this node.
@@ -67,8 +70,8 @@ extension RecentChanges {
             for change in part {
                 let higher = [change.before, change.after].compactMap { $0 }.filter { $0 > version }
                 var entry = found[change.key] ?? ([], .zero, false)
-                // Also compare with the key's earlier changes, because the list gets no entry when a record becomes
-                // unreadable, only when that record is replaced.
+                // Also compare with the key's earlier changes, because `change.before` may not show the decrease: the
+                // list gets an entry when an unreadable record is replaced, but not when the record becomes unreadable.
                 if let after = change.after, after < entry.highest || after < change.before ?? .zero {
                     entry.hasDecreased = true
                 }

@@ -10,8 +10,8 @@ struct WatchedPrefixes: Sendable {
     /// The limit for the total size of keys and values.
     static let maximumBytes = 64 << 10
 
-    /// The watched prefixes. For each prefix, `entries` has every dropped change whose version is newer than the
-    /// prefix's `floor`.
+    /// The watched prefixes, each with the time of its last watch request. For each prefix, `entries` has every dropped
+    /// change whose version is newer than the prefix's `floor`.
     private var prefixes: [[UInt8]: (floor: Version, requestedAt: UInt64)] = [:]
     /// The dropped changes of the watched prefixes, in ascending order of versions.
     private var entries: [ChosenChange] = []
@@ -63,8 +63,8 @@ struct WatchedPrefixes: Sendable {
         }
     }
 
-    /// Returns the changes of a prefix after `version` and up to `floor`, where the log starts; `nil` if a change may
-    /// be missing.
+    /// Returns the changes of a prefix after `version` and up to the version at which the log starts; `nil` if a change
+    /// may be missing.
     func changes(of prefix: [UInt8], after version: Version, upTo floor: Version) -> [ChosenChange]? {
         guard prefixes.contains(where: { $0.value.floor <= version && prefix.starts(with: $0.key) }) else { return nil }
         return entries.filter { $0.record.version > version && $0.record.version <= floor && $0.key.hasPrefix(prefix) }

@@ -48,7 +48,8 @@ enum Decision {
 }
 
 extension Decision {
-    /// The decision for a write that does not depend on the key's record; `nil` for any other operation.
+    /// The decision for a write that does not depend on the key's record: it has no condition, and does not keep the
+    /// key's current expiry time. `nil` for any other operation.
     init?(unconditional operation: Operation) {
         switch operation {
         case .put(_, let value, let expiresAt, .none) where expiresAt != Operation.keptExpiry:

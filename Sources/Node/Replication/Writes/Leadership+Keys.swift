@@ -118,8 +118,8 @@ extension Leadership {
             if case .absent = turn.store.version(of: key) {
                 markKnown(key, of: &replica, in: &turn)
             } else if plannedStepDown == nil {
-                // This node alone has a record, or had a record that is now corrupt. Overwrite it, so that it is not
-                // mistaken for a chosen record.
+                // This node alone has a record, or had a record that is now corrupt. Overwrite it with a record that
+                // marks the key as absent, so that it is not mistaken for a chosen record.
                 propose(key, value: turn.store.valueOfAbsentKey, expiresAt: 0, of: &replica, in: &turn)
             }
             return

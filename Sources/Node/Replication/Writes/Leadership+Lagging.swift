@@ -11,7 +11,8 @@ struct LocalDiskWait: Sendable {
 /// Tracks which members lack acknowledged writes. The result is for operators, and for components that rely on the
 /// other members. The state machine never bases a decision on it.
 extension Leadership {
-    /// Returns the members that are in sync and have no overdue acknowledgement of a chosen proposal.
+    /// Returns the members that have promised this leader's ballot, need no repair, and have no overdue acknowledgement
+    /// of a chosen proposal.
     func upToDateMembers(allMembers: Electorate.Set, timeout: UInt64) -> Electorate.Set {
         let overdueMembers = overdueMembers(allMembers: allMembers, timeout: timeout)
         return peers.indices.filter(isInSync).reduce(0) { $0 | Electorate.bit(at: $1) } & ~overdueMembers

@@ -1,7 +1,11 @@
 import KVProtocols
 
 /// Implements rules 3 to 6 of docs/maintainers/protocol.md: when a client's operation may be evaluated, and when the
-/// leader may respond. The leader *knows* a key once it has established that the key's chosen record is in its store.
+/// leader may respond.
+///
+/// The leader *knows* a key once it has established that the key's chosen record is in its store. A *claim* is a
+/// checksum of the leader's versions of some keys, which another replica verifies. The *takeover* of transactions
+/// resolves the transaction record that earlier leaders left.
 extension Leadership {
     mutating func submit(
         _ id: UInt64, _ operation: Operation, wallMilliseconds: UInt64, of replica: inout ReplicaState,
@@ -146,7 +150,8 @@ extension Leadership {
     mutating func wake(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let parked = waiters.takeParked(on: key) else { return }
         // Transactions and single-key writes block each other, so they take turns in groups. If they ran in order of
-        // arrival, each switch between the two kinds would cost a disk sync.
+        // arrival, each switch between the two kinds would cost a disk sync. Transactions go first if the key is idle,
+        // and single-key writes go first otherwise. Reads are always in the first group.
         let isIdle = !proposals.isInFlight(key) && !isLocked(key)
         var secondGroup: [WaitingOperation] = []
         for waiting in parked {

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Implements protocol rule 2: proposing records, counting votes and responding to clients.
+/// Implements protocol rule 2: proposing records, counting acknowledgements and responding to clients.
 extension Leadership {
     /// Assigns a version to a record and sends it to all members, in parallel with this node's own disk write.
     mutating func propose(
@@ -41,8 +41,8 @@ extension Leadership {
         turn.sendWhenDurable(.accepted(sequence: record.version.sequence), to: replica.localNode, replica.header)
     }
 
-    /// Handles a member's vote, which means that the proposal is durable on that member. With a write quorum of votes,
-    /// the proposal is chosen.
+    /// Handles a member's acknowledgement, which means that the proposal is durable on that member. Once a write quorum
+    /// has acknowledged the proposal, it is chosen.
     mutating func handleAccepted(
         _ sequence: UInt64, by index: Int, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -98,7 +98,7 @@ extension Leadership {
 
     /// Removes the oldest proposals once every member has them. Proposals that only a quorum has are retained for the
     /// lagging members, up to the limit that `Proposals.trim` derives from `maximumTail`. When such a proposal is
-    /// dropped, records which members may lack its key and need repair.
+    /// dropped, the members that have not acknowledged it are marked as needing repair.
     mutating func trimProposals(of replica: borrowing ReplicaState, now: UInt64) {
         let (allMembers, maximumTail) = (replica.electorate.allNodes, replica.settings.maximumTail)
         let recentSince: UInt64 = now - min(now, replica.settings.retransmitTimeout)
@@ -164,11 +164,11 @@ extension Leadership {
         round.end(&peers, now: turn.now, minimumInterval: replica.settings.retransmitTimeout)
     }
 
-    /// Counts the votes for a key's newer proposal as votes for its older proposal.
+    /// Counts the acknowledgements of a key's newer proposal as acknowledgements of its older proposal.
     ///
     /// A superseded proposal is never resent, because it would replace the newer record on a member where the newer
-    /// record is corrupt. A member that stored the newer record would not store the older record, so its vote applies
-    /// to both.
+    /// record is corrupt. A member that stored the newer record would not store the older record, so its
+    /// acknowledgement applies to both.
     private mutating func inheritVotes(
         _ sequence: UInt64, from newer: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {

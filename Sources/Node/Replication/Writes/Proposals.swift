@@ -94,7 +94,7 @@ struct Proposals: Sendable {
     /// Records that a write was sent for the first time.
     mutating func markInFlight(_ key: Key, _ sequence: UInt64) { newestInFlightByKey[key] = sequence }
 
-    /// Allows a held write to be sent, because its transaction is chosen.
+    /// Allows a withheld write to be sent, because its transaction is chosen.
     mutating func release(_ sequence: UInt64, now: UInt64) {
         entries[position(sequence)].transactionRole = .released
         entries[position(sequence)].sentAt = now

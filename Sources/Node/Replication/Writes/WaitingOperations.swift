@@ -104,7 +104,8 @@ struct WaitingOperations: Sendable {
 
     // MARK: - Waiting for proposals
 
-    /// Adds a pending read. Returns `false` if the pending reads have reached their memory limit.
+    /// Adds a pending read: an operation whose outcome is determined, but may be sent only once the proposals before it
+    /// are chosen. Returns `false` if the pending reads have reached their memory limit.
     mutating func addRead(_ read: PendingReads.Read) -> Bool { pendingReads.add(read) }
 
     /// Takes the next read that depends only on proposals before `sequence`.
