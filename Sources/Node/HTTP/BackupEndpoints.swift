@@ -51,7 +51,8 @@ struct BackupEndpoints {
             body: .inPieces(ByteBuffer(bytes: bytes)))
     }
 
-    /// `POST /restore/floor` sets a lower bound for a partition's future versions.
+    /// `POST /restore/floor` sets a lower bound for the ballot counter (the first component) of a partition's future
+    /// versions.
     func raiseVersions(_ request: RequestContext) async throws -> Response {
         try request.requireMethod(.post)
         let query = try parameters(of: request, known: ["partition", "counter", "prefix", "partitions"])
@@ -88,8 +89,8 @@ struct BackupEndpoints {
     private func parameters(of request: RequestContext, known: [String]) throws -> QueryParameters {
         let query = try QueryParameters(request.query, allowed: known + ["node"])
         try query.checkNode(service)
-        // An audit record lists `partitions` before the key prefix. The parameter's characters and length are
-        // restricted, so that it cannot forge the prefix or push it out of the record.
+        // In an audit record, the `partitions` parameter precedes the key prefix. Its characters and length are
+        // restricted, so that a client cannot use it to forge a prefix or to push the real one out of the record.
         let selection: [UInt8] = query.bytes("partitions") ?? []
         guard selection.count <= 32, selection.allSatisfy("0123456789abcdef,-~".utf8.contains) else {
             throw Problem.badRequest(

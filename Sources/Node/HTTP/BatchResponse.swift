@@ -21,7 +21,7 @@ struct BatchResponse: Sendable {
         encodeNextResults(of: run, isStreamed: false) { line, _ in completion(document(line, .json)) }
     }
 
-    /// Responds with lines of results, in the order in which the results arrive.
+    /// Responds with JSON lines. Each line holds the results that have arrived since the previous line.
     func stream(_ run: BatchRun, on loop: any EventLoop, completion: @escaping @Sendable (PreparedResponse) -> Void) {
         let timer: Scheduled<Void> = loop.scheduleTask(in: Self.coalescingDelay) { run.deliverEarly() }
         encodeNextResults(of: run, isStreamed: true) { line, isLast in

@@ -24,8 +24,8 @@ struct KeyRequest {
     let timeout: Int
     /// Whether the client requested a local read, which uses only this node's replica and may be stale.
     let isLocal: Bool
-    /// Whether a value's JSON representation has a different ETag from its raw representation, which requires that all
-    /// nodes understand such tags.
+    /// Whether a value's JSON representation has a different ETag from its raw representation. `false` until the
+    /// cluster level guarantees that all nodes understand such tags.
     let jsonFormHasOwnETag: Bool
     /// Whether the response to a write reports when each replica stored the write.
     let isTraced: Bool
@@ -93,7 +93,8 @@ struct KeyRequest {
         }
     }
 
-    /// A hint for error messages. `curl -d` sends a form's content type, which is treated as JSON.
+    /// A hint for errors that reject a JSON body. A user may not have meant to send JSON: `curl -d` sets the content
+    /// type of an HTML form, which this server treats as JSON.
     private static let rawBodyHint: String = "; send a raw value with Content-Type: application/octet-stream"
 
     /// Returns the request's timeout if the query is absent or has only a valid `timeout` parameter, as in most
@@ -174,7 +175,7 @@ extension QueryParameters {
         }
     }
 
-    /// Checks that the request is not addressed to another node.
+    /// Rejects the request if its `node` parameter names another node.
     func checkNode(_ service: KeyService) throws(Problem) {
         guard let node = try text("node"), node != service.name else { return }
         throw .badRequest(

@@ -32,8 +32,8 @@ struct BodyLimits {
     /// The limit for a JSON body. JSON escaping makes a value longer, so a value that consists mostly of escapes may
     /// not fit, and must then be sent raw.
     let maximumJSONBytes: Int
-    /// The limits for a body that is a raw value. `maximumJSONBytes` does not cap the limit for the records of Redis
-    /// databases, because those must be restorable.
+    /// The limits for a body that is a raw value. `maximumJSONBytes` caps the ordinary limit, but not a higher limit
+    /// for Redis records, because a restore must be able to write those records.
     let rawValueLimits: ValueLimits
 
     /// Derives the limits from the node's value limits. Without `maximumBodyLength`, a JSON body has space for one

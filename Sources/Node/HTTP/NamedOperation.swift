@@ -5,8 +5,8 @@ internal import KVOperations
 internal import KVProtocols
 internal import KVService
 
-/// An operation as it appears in the lists of `/batch` and `/txn`, together with the `op` name and the key that its
-/// result repeats.
+/// An operation from the JSON body of `/batch` or `/txn`. It keeps the `op` field (`name`) and the key, because the
+/// response repeats both in the operation's result.
 struct NamedOperation: Sendable {
     let name: String
     let key: Key
@@ -90,8 +90,8 @@ extension JSONScanner {
 }
 
 extension JSONWriter {
-    /// Writes the result of one operation in a list. If `execute` throws a `Problem`, the problem is written as the
-    /// result.
+    /// Writes the result of one operation of a batch or transaction. If `execute` throws a `Problem`, the problem is
+    /// written as the result.
     mutating func result(
         of item: NamedOperation, index: Int? = nil, leader: String? = nil,
         _ execute: () throws(Problem) -> OperationResult

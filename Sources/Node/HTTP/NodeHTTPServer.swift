@@ -58,13 +58,13 @@ public struct NodeHTTPServer: Service {
             responseBudget: service.responseBudget,
             eventLoopGroup: eventLoopGroup, logger: logger,
             clusterID: { await service.status().clusterID.map { String($0) } },
-            // This throws only if the node has no cluster map yet.
+            // `clusterMap()` throws only if the node has no cluster map yet.
             certificateGate: CertificateGate(members: { (try? await service.backups.clusterMap())?.nodes ?? [] }),
             onBound: onBound)
     }
 
-    /// Starts draining connections, so that clients reconnect, possibly to other nodes. Call this at the start of a
-    /// shutdown, while the process is still serving.
+    /// Makes every further response close its connection, so that clients reconnect, possibly to other nodes. Call this
+    /// at the start of a shutdown, while the process is still serving.
     public func windDown() { server.stopKeepAlive() }
 
     /// Serves until cancelled, or until a graceful shutdown, which finishes the requests in progress and ends watches.

@@ -6,7 +6,8 @@ internal import KVOperations
 internal import KVProtocols
 internal import KVService
 
-/// `GET /count` and `DELETE /keys`. Each request does a bounded amount of work and returns a cursor for the rest.
+/// `GET /count` and `DELETE /keys`, which count or delete the keys with a prefix. Each request does a bounded amount of
+/// work and returns a cursor for the rest.
 struct PrefixEndpoint {
     /// The cursor before the first key: a NUL, which no key contains. It is not the empty string, because many clients
     /// would mistake an empty cursor for the end of the keys.
@@ -23,8 +24,8 @@ struct PrefixEndpoint {
 
     func delete(_ request: RequestContext) async throws -> Response {
         let query = try QueryParameters(request.query, allowed: Self.commonParameters + ["all", "dry_run"])
-        // An empty `all=` does not count as true, because it may come from an unset shell variable, just as an empty
-        // `prefix=` may.
+        // An empty `all=` does not count as true. If both `all=` and `prefix=` came from unset shell variables, the
+        // request would otherwise delete every key.
         let allowsAll = try query.boolean("all") == true && query.bytes("all") != []
         guard allowsAll || query.bytes("prefix")?.isEmpty == false else {
             throw Problem.badRequest(

@@ -7,6 +7,9 @@ internal import NIOCore
 
 /// `POST /session` puts, renews and deletes the keys of a session, and returns a status for each, like a batch. A
 /// session is a set of keys that a client keeps alive by renewing their TTL.
+///
+/// A put or renewal returns a *receipt* (`SessionReceipt`), which identifies the record that it wrote. The client
+/// presents the receipt to renew or delete the key.
 struct SessionEndpoint {
     private static let outdatedReceiptProblem = Problem(
         .conflict, "receipt_outdated",

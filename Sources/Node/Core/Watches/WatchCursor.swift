@@ -7,7 +7,8 @@ public struct WatchCursor: Hashable, Sendable {
     var cluster: UInt64
     /// The last version reported for each partition; `nil` if no change has been reported yet.
     var versions: [Version?]
-    /// The ID of the saved cursor that supplies the versions that are `nil` here: see `WatchIDEncoder`.
+    /// For a decoded sparse cursor, the ID of its checkpoint: a full cursor that is saved on some nodes, and supplies
+    /// the versions that are `nil` here. See `WatchIDEncoder`.
     private(set) var checkpoint: UInt64?
 
     init(cluster: UInt64, partitions: Int) {

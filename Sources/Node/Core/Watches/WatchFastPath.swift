@@ -1,7 +1,7 @@
 package import NIOCore
 
-/// Lets a watch send small `WatchReport`s directly from its connection's event loop. A node writes heartbeats to every
-/// watcher, and waking the watch's task costs more than writing such a heartbeat.
+/// Lets a watch send small `WatchReport`s directly from its connection's event loop. A node regularly sends every
+/// watcher a heartbeat (a report without changes), and waking the watch's task costs more than writing that heartbeat.
 package struct WatchFastPath: Sendable {
     /// The size of the largest report that may use the fast path, in bytes as `ChangeBatch` counts them. Even after
     /// escaping, such a report is too small to need a `MemoryLease`.

@@ -16,7 +16,7 @@ final class WatchFeed {
     let scope: WatchScope
     let sharedEventIDs = SharedWatchIDs()
     private(set) var cursor: WatchCursor
-    /// The leader of each partition that the feed follows.
+    /// The confirmed leader of each partition that the feed follows, by partition index.
     private(set) var leaders: [Int: NodeID] = [:]
     private(set) var unfollowed = UnfollowedPartitions()
     private let partitions: Range<Int>
@@ -28,8 +28,9 @@ final class WatchFeed {
     private var generations: [NodeID: Int] = [:]
     /// The leaders whose last response reached its size limit.
     private var backloggedLeaders: Set<NodeID> = []
-    /// Whether the feed may end soon, as it does when its watcher is a client that waits for a lock and leaves after
-    /// one change. The feed's polls are then short, because a poll that a leader holds cannot be cancelled.
+    /// Whether the feed may end soon. This is assumed after a change to a single watched key, because a client that
+    /// waits for a lock leaves after one change. The feed's polls are then short, because a poll that a leader holds
+    /// cannot be cancelled.
     private var mayEndSoon: Bool = false
 
     init(id: Int, scope: WatchScope, from cursor: WatchCursor) {
@@ -120,7 +121,8 @@ final class WatchFeed {
 protocol WatchRoutes {
     /// The node that probably leads the partition.
     func leader(of partition: Int) -> NodeID?
-    /// Whether the partition may have a leader that other nodes can reach and this node cannot.
+    /// Whether this node is disconnected from another replica of the partition. If so, the partition may have a leader
+    /// that other nodes can reach and this node cannot.
     func lacksLink(toReplicaOf partition: Int) -> Bool
     func invalidateLeader(_ node: NodeID, in partition: PartitionID)
 }

@@ -16,7 +16,7 @@ final class WatchHub {
         /// The limit on the size of all queues together. Beyond it, a watcher gets further changes only if its queue is
         /// empty and its client is waiting for a delivery.
         var totalBytes: Int = 64 << 20
-        /// The maximum number of concurrent polls by detached watchers to one leader.
+        /// The maximum number of concurrent catch-up polls to one leader.
         var catchUpPollsPerLeader: Int = 16
         /// The maximum number of watchers that one turn processes. Watchers can share the core's event loop, where a
         /// long fan-out would delay requests and heartbeats.
@@ -50,7 +50,8 @@ final class WatchHub {
     private var watchersToRetry: [Int] = []
     private var catchUpQueue = CatchUpQueue()
     private var watchersByPhase = [Set<Int>](repeating: [], count: WatchHub.phaseCount)
-    /// For each feed, the partitions that the feed cannot follow because of a missing link.
+    /// For each feed, the partitions that it has not followed for too long, and that have a replica to which this node
+    /// is not connected.
     private var unreachablePartitionsByFeed: [Int: Set<Int>] = [:]
     private var lastTick: UInt64 = 0
 
@@ -67,8 +68,8 @@ final class WatchHub {
             feedIDByScope[scope] != nil
             ? scope : scope.feedScope(among: feedIDByScope.keys, maximumExactFeeds: limits.maximumExactFeeds)
         if feedIDByScope[feedScope] == nil {
-            // A feed with a wider scope starts at the present, because the leaders may no longer have that scope's
-            // older changes.
+            // A feed with a wider scope ignores `start` and begins at the leaders' current positions, because the
+            // leaders may no longer have that scope's older changes.
             let cursor: WatchCursor =
                 feedScope == scope ? start : WatchCursor(cluster: start.cluster, partitions: start.versions.count)
             let feed = WatchFeed(id: id, scope: feedScope, from: cursor)
@@ -177,8 +178,8 @@ final class WatchHub {
         let tick: UInt64 = now / Self.tickMilliseconds
         for elapsedTick in (lastTick + 1..<tick + 1).suffix(Self.phaseCount) {
             let phase = Int(elapsedTick % UInt64(Self.phaseCount))
-            // A watcher that has just received changes gets its heartbeat sooner, to report the position after those
-            // changes.
+            // A watcher whose last delivery had changes also gets a heartbeat halfway between its regular ones, which
+            // reports the position after those changes sooner.
             let early: [Int] = watchersByPhase[(phase + Self.phaseCount / 2) % Self.phaseCount].filter {
                 watchers[$0]?.lastDeliveryHadChanges == true
             }

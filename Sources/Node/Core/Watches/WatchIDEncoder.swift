@@ -5,7 +5,7 @@ internal import Synchronization
 /// Encodes the positions of one watch as event IDs, which are short enough to fit in an HTTP header.
 package struct WatchIDEncoder: Sendable {
     /// An encoded position. `bytes` is the input of `WatchCursor.init(bytes:)`, and `cost` is the length of the full
-    /// cursor, as a measure of the encoding work.
+    /// cursor in bytes, as a measure of the encoding work.
     package typealias ID = (bytes: [UInt8], cost: Int)
 
     private let node: any NodeService
@@ -33,7 +33,7 @@ package struct WatchIDEncoder: Sendable {
 }
 
 /// The cursor encoders that the watchers of one feed share. Each read-only token has its own encoder, because each such
-/// token has its own pool of checkpoints.
+/// token has its own pool of checkpoints. Clients that may write share the encoder for `nil`.
 final class SharedWatchIDs: Sendable {
     fileprivate let encoders = Mutex<[String?: CursorEncoder]>([:])
 }

@@ -10,7 +10,8 @@ struct WatchPoll: Sendable {
     enum Purpose: Sendable {
         /// Checks whether `node` leads partitions for which the feed has no confirmed leader yet.
         case probe(feed: Int)
-        /// Waits for changes in the partitions that `node` leads. A poll of a later generation replaces this poll.
+        /// Waits for changes in the partitions that `node` leads. `generation` numbers the feed's polls to that node.
+        /// The response is ignored if the feed has started a later generation by then.
         case follow(feed: Int, generation: Int)
         /// Fetches the changes between a watcher's position and the position of its feed.
         case catchUp(watcher: Int)
@@ -18,11 +19,13 @@ struct WatchPoll: Sendable {
 
     struct Response {
         var changes: [ChosenChange] = []
-        /// The new positions, by partition index. Partitions on which the polled node cannot report are omitted.
+        /// The new positions, by partition index. A partition is omitted if the polled node cannot report its changes
+        /// yet.
         var newPositions: [Int: Version] = [:]
         /// The partitions in which changes before the new position may be missing.
         var gaps: [Int] = []
-        /// The partitions that probably have another leader.
+        /// The partitions that the polled node probably does not lead: those that it rejected, or all requested
+        /// partitions if the poll failed.
         var misrouted: [PartitionID] = []
     }
 

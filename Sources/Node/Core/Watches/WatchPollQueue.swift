@@ -7,11 +7,11 @@ import KVPeers
 struct WatchPollQueue {
     /// The maximum number of polls: enough for all watch feeds of 50 nodes.
     static let maximumPolls: Int = 16_384
-    /// The interval between sweeps. A sweep checks the deadlines of all polls, and retries the partitions that could
-    /// not report their changes.
+    /// The interval between sweeps. A sweep checks the deadlines of all polls, and retries the partitions whose changes
+    /// could not be reported yet.
     private static let sweepIntervalMilliseconds: UInt64 = 20
 
-    /// Returns the changes of a partition after a version, up to a limit; `nil` if this node has no replica of the
+    /// Returns at most `limit` changes of a partition after a version; `nil` if this node has no replica of the
     /// partition.
     typealias ChangeLookup = (PartitionID, Version?, _ prefix: [UInt8], _ limit: Int) -> Changes?
 

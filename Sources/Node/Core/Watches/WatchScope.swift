@@ -19,15 +19,16 @@ struct WatchScope: Hashable, Sendable {
 }
 
 extension WatchScope {
-    /// The number of feeds that must share a prefix before further watchers get a single feed for that whole prefix.
+    /// If at least this many feeds have a prefix in common with a new watcher, the watcher gets a feed for that whole
+    /// prefix.
     private static let minimumFeedsPerSharedPrefix: Int = 16
 
     /// Returns the scope of the feed that a new watcher of this scope should use, when no feed has exactly this scope.
     ///
     /// While there are fewer than `maximumExactFeeds` feeds, the result is this scope. Beyond that, the result may be a
     /// shorter prefix that several watchers share, so that a node has about `2 * maximumExactFeeds` feeds at most. A
-    /// wider feed also receives changes that no watcher needs, so the result has the longest prefix that the prefixes
-    /// of the existing feeds allow.
+    /// wider feed also receives changes that no watcher needs, so the result is the longest prefix that is either an
+    /// existing feed's prefix or common to many feeds.
     func feedScope(among feeds: some Collection<WatchScope>, maximumExactFeeds: Int) -> WatchScope {
         guard feeds.count >= maximumExactFeeds else { return self }
         var commonPrefixLengths: [Int] = []

@@ -33,8 +33,7 @@ final class Watcher {
     /// client usually lists the keys only once.
     private static let resetDelayMilliseconds: UInt64 = 1_000
     /// How long a watcher may stay ahead before it detaches. A feed reaches any valid position within this time. The
-    /// watcher's position may be invalid, however, because a leader older than 0.5.0 may return the position that it
-    /// was sent without having checked it.
+    /// timeout is for invalid positions: a leader older than 0.5.0 may echo the position in a poll without checking it.
     private static let aheadTimeoutMilliseconds: UInt64 = 5_000
 
     let id: Int
@@ -53,8 +52,8 @@ final class Watcher {
     private var detachedPositions: [Int: Version?] = [:]
     /// The watcher's position in each partition in which it is ahead, and the time at which it overtook the feed.
     private var aheadPositions: [Int: (version: Version, since: UInt64)] = [:]
-    /// The pending reset, if any: when the gap was detected, and the position before the missing changes. No client may
-    /// resume beyond that position.
+    /// The gap that awaits a reset, if any: when it was detected, and the position before the missing changes. Until
+    /// the reset, reports carry that position, so that the client cannot resume beyond the gap.
     private var gap: (since: UInt64, cursor: WatchCursor)?
     /// The partitions with missing changes. Later changes in these partitions would show a state that never existed, so
     /// they are dropped; the listing after the reset covers them.
@@ -143,8 +142,8 @@ final class Watcher {
 
     // MARK: Catching up
 
-    /// Attaches the watcher in the partitions where the feed has caught up with it, and detaches it in those where it
-    /// has been ahead for too long.
+    /// In each partition in which the watcher is ahead, attaches it if the feed has caught up, or detaches it if it has
+    /// been ahead for too long.
     func updateFeedAttachment(now: UInt64) {
         guard !isAttached else { return }
         for (index, aheadEntry) in aheadPositions {
@@ -158,7 +157,8 @@ final class Watcher {
         if aheadPositions.isEmpty { aheadPositions = [:] }
     }
 
-    /// The leaders of the partitions in which the watcher is detached, as far as its feed has found them.
+    /// The leaders of the partitions in which the watcher is detached. Leaders that the feed has not confirmed yet are
+    /// omitted.
     var leadersToPoll: [NodeID] {
         detachedPositions.isEmpty ? [] : Set(detachedPositions.keys.compactMap { feed.leaders[$0] }).sorted()
     }
