@@ -170,12 +170,13 @@ public final class KeyService: Sendable {
         onStart: @escaping @Sendable (Result<BatchRun, ServiceError>) -> Void
     ) throws(ServiceError) {
         try rules.check(batch: operations, timeout: timeout, grant)
-        // Reserve memory for the results first, because the results of writes cannot be rejected afterwards.
+        // Reserve memory for the results first, because once a write has run, its result cannot be replaced by a
+        // rejection.
         guard lease.add(operations.reduce(0) { $0 + ($1.key?.bytes.count ?? 0) + 128 }) else {
             throw .responseBudgetExhausted
         }
-        // If values can be very large, an ordered batch has fewer operations in flight. An unordered batch keeps the
-        // full window, because it is treated like separate requests.
+        // `window` is the maximum number of operations in flight. If values can be very large, an ordered batch gets a
+        // smaller window. An unordered batch keeps the full window, because it is treated like separate requests.
         var window: Int = BatchRun.window
         if isOrdered {
             let maximumValueBytes: Int = valueLimits.limit(forAnyOf: operations.compactMap { $0.key })
@@ -214,7 +215,7 @@ public final class KeyService: Sendable {
         completion: @escaping @Sendable (Outcome) -> Void
     ) throws(ServiceError) {
         try rules.check(transaction: transaction, timeout: timeout, grant)
-        // Without a key there is no partition to submit the transaction to.
+        // A transaction without keys has no partition to go to. It succeeds, with no outcomes.
         guard !transaction.keys.isEmpty else { return completion(.transacted(true, [])) }
         var transaction = transaction
         // `TransactionRun` sets the limit on the bytes that the transaction reads, because only `TransactionRun` checks

@@ -24,8 +24,8 @@ package struct Listing: Sendable {
     private let previewBytes: Int?
     private var after: Key?
     private var hasMore = true
-    /// Whether the node's most recent page may have left this listing short, because groups, deleted keys or truncated
-    /// values used it up. Another page may then add more entries.
+    /// Whether to request another page from the node to fill this listing. That is the case if groups, deleted keys or
+    /// values that this listing truncates took up space in the node's most recent page.
     private var needsAnotherPage = false
 
     init(_ query: ListingQuery, from node: any NodeService) async {

@@ -3,14 +3,14 @@ internal import KVOperations
 package import KVProtocols
 
 /// The pass that a prefix delete is in. On full disks, a partition may be impossible to list until keys are deleted, so
-/// the delete then makes two passes.
+/// the delete then makes two passes. A page is *incomplete* if it lacks the keys of a partition that could not be
+/// listed.
 package enum PrefixPass: UInt8, Sendable {
-    /// The normal, single pass: no page has lacked a partition so far.
+    /// The normal, single pass: no page has been incomplete so far.
     case single = 0
     /// The first of two passes, which deletes the keys that can be listed, to free space.
     case freeingSpace = 1
-    /// The second of two passes, which restarts before the first page that lacked a partition, and requires complete
-    /// pages.
+    /// The second of two passes, which restarts before the first incomplete page, and requires complete pages.
     case final = 2
 }
 
@@ -43,8 +43,8 @@ struct PrefixScan: Sendable {
     /// The queue that admits all prefix scans. The running scans divide `concurrency` among themselves, so that
     /// together they leave most of the `max_inflight` limit to other clients.
     private let scanQueue: ReadQueue
-    /// The time after which no page is requested. It is well before the deadline, because clients give up on a read
-    /// long before its timeout.
+    /// The time after which no further page is requested. It is well before `deadline`, because clients stop waiting
+    /// for a read long before the timeout that they sent with it.
     private let pageCutoff: ContinuousClock.Instant
     /// The time after which no delete starts. It is before the deadline, because a delete that times out has an unknown
     /// outcome.
@@ -74,8 +74,8 @@ struct PrefixScan: Sendable {
         var firstIncomplete: IncompletePage?
         var (progress, failure) = try await runPasses(from: start, deletes: deletes, firstIncomplete: &firstIncomplete)
         guard let firstIncomplete, node.level < ClusterLevel.prefixPasses else { return (progress, failure) }
-        // The next request may reach an older node, which does not support passes. That request continues after the
-        // last complete page.
+        // The client's next request may reach an older node, which does not support passes. So return progress for a
+        // single pass. If the first pass is unfinished, that progress ends before the first incomplete page.
         if progress.pass == .freeingSpace { progress.after = firstIncomplete.after }
         progress.pass = .single
         guard progress != start || failure != nil else { throw firstIncomplete.error }
@@ -106,7 +106,8 @@ struct PrefixScan: Sendable {
                 progress.count += page.entries.count
             } else if let failure = await delete(page.entries, &progress) {
                 guard case .rejected = failure, hasAdvanced else { return (progress, failure) }
-                // Keys whose deletes are waiting for space must not block the deletes that free space.
+                // In the first of two passes, go on to the next page if any delete of this page succeeded. Keys whose
+                // deletes are waiting for space must not block the deletes that free space.
                 guard progress.pass == .freeingSpace, progress.count > countBefore else { break }
             }
             progress.after = page.reach

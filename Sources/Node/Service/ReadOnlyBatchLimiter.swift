@@ -6,10 +6,12 @@ internal import Synchronization
 /// Limits the number of operations in flight in batches that clients send with read-only tokens. A few connections
 /// could otherwise use up the node's limit on operations in flight.
 final class ReadOnlyBatchLimiter: Sendable {
-    /// Releases the capacity that a batch was admitted with. Call it after each of the batch's operations.
+    /// Releases the capacity that a batch was admitted with. Call it after each of the batch's operations; `isLast` is
+    /// whether the batch is now finished.
     typealias Release = @Sendable (_ isLast: Bool) -> Void
 
-    /// The slots for the batches that are not counted by operation. Each such batch occupies one slot.
+    /// Admits the batches that `shortBatchOperations` does not count. Each such batch occupies one slot of this queue,
+    /// regardless of its number of operations.
     private let queue: ReadQueue = ReadQueue(concurrency: 16)
     /// The number of operations in flight, per token, in batches of at most `BatchRun.window` operations. These short
     /// batches are counted by operation, so that a few stalled operations do not occupy a whole slot of `queue`.

@@ -3,9 +3,10 @@ internal import KVSecurity
 internal import KVSystem
 internal import Synchronization
 
-/// Limits the concurrency of reads whose size is unknown until they have been loaded. Further reads wait in arrival
-/// order. A read from a client with a read-only token is skipped for as long as that token has used up its share of the
-/// slots (see `PoolShares`). The server's connection limit bounds the number of waiting reads.
+/// Limits the concurrency of reads whose size is unknown until they have been loaded. Each running read occupies one of
+/// `concurrency` slots. Further reads wait in arrival order, except that later reads overtake those of a read-only
+/// token that has used up its share of the slots (see `PoolShares`). The server's connection limit bounds the number of
+/// waiting reads.
 final class ReadQueue: Sendable {
     private struct Waiter {
         /// The waiter's number in arrival order.

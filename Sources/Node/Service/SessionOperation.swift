@@ -3,7 +3,8 @@ package import KVOperations
 package import KVProtocols
 
 /// One operation of a session, which is a set of keys that a client keeps alive by renewing their TTL. A renewal or
-/// delete applies only to the record that its receipt identifies.
+/// delete applies only if the key still holds the record that the `SessionReceipt` identifies: the one that the session
+/// last wrote.
 package enum SessionOperation: Sendable {
     case put(Key, value: [UInt8])
     case renew(Key, SessionReceipt)
@@ -31,6 +32,7 @@ package enum SessionResult: Sendable {
     /// that is stored now. If an earlier renewal took effect but its outcome was unknown to the client, this is that
     /// renewal's receipt.
     case outdated(SessionReceipt)
-    /// The key is absent, another writer has replaced it, or the operation was rejected or has an unknown outcome.
+    /// The key is absent or another writer has replaced its value, or the operation was rejected or has an unknown
+    /// outcome.
     case failed(OperationResult)
 }

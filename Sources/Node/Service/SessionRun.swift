@@ -5,10 +5,10 @@ internal import KVProtocols
 
 /// Runs the operations of one session request concurrently, each as a read and a compare-and-swap, under one deadline.
 struct SessionRun: Sendable {
-    /// The number of operations that start together.
+    /// The number of operations that start at each timer tick.
     private static let window: Int = 128
-    /// The interval at which another `window` of operations starts, so that an unavailable partition cannot hold up the
-    /// other keys.
+    /// The interval between timer ticks. Each tick starts more operations even if none has finished, so that an
+    /// unavailable partition cannot hold up the other keys.
     private static let windowInterval: Duration = .milliseconds(50)
 
     let node: any NodeService
@@ -21,7 +21,7 @@ struct SessionRun: Sendable {
     private var timedOutResult: SessionResult { .failed(OperationResult(outcome: .rejected(.timeout), leader: nil)) }
 
     /// Runs the operations, and returns their results in the same order. In the task group, a `nil` result is a timer
-    /// tick that starts another window, and any other result starts one more operation.
+    /// tick, which starts `window` operations. Any other result starts one more operation.
     func run(_ operations: [SessionOperation]) async -> [SessionResult] {
         await withTaskGroup(of: (index: Int, result: SessionResult)?.self) { tasks in
             var results = [SessionResult](repeating: timedOutResult, count: operations.count)

@@ -75,7 +75,8 @@ enum PartitionStateCodec {
             purgeEpoch: purgeEpoch)
     }
 
-    /// Decodes a pair of quorum sizes. Returns `nil` for invalid bytes, and a `nil` value if the sizes are missing.
+    /// Decodes a pair of quorum sizes. Returns `nil` for invalid bytes. Otherwise `value` holds the sizes, or is `nil`
+    /// if they are missing (stored as 0). The tuple exists only to distinguish these two kinds of `nil`.
     private static func decodeQuorum(_ reader: inout ByteReader) -> (value: Quorum?, Void)? {
         guard let write = reader.readInteger(UInt8.self), let read = reader.readInteger(UInt8.self),
             (write == 0) == (read == 0)

@@ -2,7 +2,7 @@ import KVProtocols
 import Synchronization
 
 /// Converts a data directory to another backend, or compacts it, while the process that uses the directory continues to
-/// serve requests.
+/// serve requests. A *change* is either a conversion or a compaction.
 ///
 /// The data is copied twice: to `.kv/staging`, and then back to the data directory, where users and older releases
 /// expect it. Moving the files back would be faster, but the backend must be closed for a move, and reads would have to
@@ -75,7 +75,8 @@ package final class BackendChanger: Sendable {
 
     /// - Parameters:
     ///   - opened: the backend in `directory.backendPath`, which `current` describes.
-    ///   - target: the backend to change to, if any. An interrupted change is completed in either case.
+    ///   - target: the backend to change to, if any. Even if it is `nil`, a change that was interrupted after its first
+    ///     copy is completed.
     package init(
         _ opened: any StorageBackend, as current: BackendSpec, changingTo target: BackendSpec?,
         in directory: DataDirectory,
@@ -160,8 +161,8 @@ package final class BackendChanger: Sendable {
 
     private func isCurrent(_ target: BackendSpec) -> Bool { (current.type, current.name) == (target.type, target.name) }
 
-    /// Updates the status of the change and publishes it. Clears the pending target unless the change must continue or
-    /// be retried.
+    /// Updates the status of the change and publishes it.
+    /// - Parameter keepsTarget: whether the change stays pending, because it must continue or be retried.
     private func reportStatus(keepsTarget: Bool, _ update: (inout BackendChange) -> Void) {
         let change = state.update { state -> BackendChange? in
             guard var change = state.change else { return nil }
@@ -243,8 +244,8 @@ package final class BackendChanger: Sendable {
     /// - Returns: whether the store is empty, or `nil` if it is the store that is in use.
     /// - Throws: `.foreign` if the store has data that is not from an interrupted copy.
     private func checkTargetStore(_ ownership: StoreOwnership, of target: BackendSpec) throws(StorageError) -> Bool? {
-        // Read the source's state first. If a node has served from the source, and afterwards the target shows that no
-        // node has served from it, the two cannot be the same store.
+        // Inspect the source first. If a node has run on the source, and a later inspection shows that no node has run
+        // on the target, the two cannot be the same store.
         let sourceHasServed: Bool = try StoreOwnership(of: backend, partitions: 0).inspect().hasBeenUsed
         let found: StoreOwnership.Content = try ownership.check(for: directory.identity)
         guard found.owner != nil else { return true }

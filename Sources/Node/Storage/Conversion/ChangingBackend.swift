@@ -25,8 +25,9 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         /// The error of a switch to the copy whose outcome is unknown. The next start may open either the backend or
         /// the copy, so neither may be modified.
         var failedSwitchError: StorageError?
-        /// Whether the latest batch completed a flush. Initially `false` unless the backend is idle, because a crash
-        /// may have left a batch partly applied, and only the next complete flush repairs such a batch.
+        /// Whether the latest batch completed a flush. Initially `false` unless the initializer's `hasNoWriters` is
+        /// set, because a crash may have left a batch partly applied, and only the next complete flush repairs such a
+        /// batch.
         var isBetweenFlushes: Bool
         /// The cluster level whose formats the backend has been permitted to use.
         var permittedClusterVersion = 0
@@ -36,16 +37,16 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     private let level: @Sendable () -> Int
     /// The state of `exclusively`: the next ticket to hand out, and the ticket that holds the lock.
     private let ticketLock = Monitor((next: 0, current: 0))
-    /// Whether batches must wait, because the copy's backend is closed for reopening (`reopenCopy`) and the list of the
-    /// changes that it has missed is full.
+    /// Whether write batches must wait. While the copy's backend is closed for reopening (`reopenCopy`), the changes
+    /// that it misses are kept in a list. Batches wait if that list is full.
     private let isPaused = Monitor(false)
     private let beforeClose = Mutex<(@Sendable () -> Void)?>(nil)
     private let cachedGainsFromMigration = Atomic(false)
     private var writeState: WriteState
 
     /// - Parameters:
-    ///   - changesType: whether a backend of another type will take over. Until then, batches are reported as not
-    ///     atomic, because a flush that was planned for this backend may reach the new backend.
+    ///   - changesType: whether a backend of another type will take over. If so, `capabilities` reports batches as not
+    ///     atomic until the switch, because a flush that was planned for this backend may reach the new backend.
     ///   - hasNoWriters: whether the caller guarantees that no flush is pending, and that none will begin before the
     ///     change is complete.
     ///   - level: returns the cluster level (`ClusterLevel`) whose formats the data directory permits.
@@ -239,8 +240,8 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     }
 
     /// Ends the copy without switching to it.
-    /// - Returns: the copy's backend if it is open, and whether the copy must be kept because the next start may use
-    ///   it.
+    /// - Returns: `target` is the copy's backend, if it is open. `mustKeepCopy` is whether the next start may use the
+    ///   copy, because a switch to it has an unknown outcome.
     func dropCopy() throws(StorageError) -> (target: (any StorageBackend)?, isNeeded: Bool) {
         defer { isPaused.update { $0 = false } }
         return try exclusively {

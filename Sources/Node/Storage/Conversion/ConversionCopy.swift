@@ -91,7 +91,7 @@ struct ConversionCopy {
     }
 
     /// Returns the encoded digest to store in the new backend: the old backend's stored digest, or the digest of the
-    /// records if the stored digest is unreadable. Returns `nil` if there is neither a stored digest nor a record.
+    /// records if the stored digest is unreadable. Returns `nil` if the old backend has no stored digest.
     ///
     /// A stored digest that differs from the records is copied unchanged, because the node needs that mismatch to
     /// detect the corruption and quarantine the replica.

@@ -53,7 +53,7 @@ struct CopyDigests {
     func requireMatch(withDigestsIn source: any StorageBackend) throws(StorageError) {
         for (number, found) in digests.enumerated() {
             let partition = PartitionID(UInt16(number))
-            // Skip a partition that should be empty, because it has no records to lose.
+            // Skip a partition whose stored digest is absent or empty, because it should have no records to lose.
             guard let bytes = try source.metadata(.partition(partition), StorageCheckpoint.digestName) else { continue }
             let stored = bytes.withUnsafeBytes { DigestCodec.decode($0) } ?? nil
             guard stored != found, stored != PartitionDigest() else { continue }

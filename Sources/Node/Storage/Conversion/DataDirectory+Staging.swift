@@ -7,8 +7,8 @@ import KVProtocols
 /// The directory's marker file records which location holds the data, so replacing the marker is the only step that
 /// must be atomic. Any backend files in the other location are leftovers.
 ///
-/// If the backend's options specify where the store is located, there is no second store to copy to, so the backend's
-/// files stay in `.kv/staging`.
+/// If the new backend's options fix the store's location, as for a table on a database server, the second copy would
+/// have the same store as its source and its target. It is then skipped, and the backend's files stay in `.kv/staging`.
 extension DataDirectory {
     static let stagingName = "staging"
     /// The name of an empty file in the staging directory, whose presence means that the data stays there.
@@ -110,7 +110,9 @@ extension DataDirectory {
 
     /// Checks that the file names of the copy in `copyPath` do not conflict with a user's entries in the data
     /// directory.
-    /// - Parameter current: the files of the backend that is in use.
+    /// - Parameters:
+    ///   - files: the files of the copy's backend.
+    ///   - current: the files of the backend that is in use.
     func requireNoNameConflicts(
         forCopyIn copyPath: String, of files: BackendFiles, replacing current: BackendFiles
     ) throws(StorageError) {
