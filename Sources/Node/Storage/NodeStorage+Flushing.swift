@@ -61,8 +61,8 @@ extension NodeStorage {
     ///
     /// The flusher pauses for a multiple of its working time, between batches and after the flush (`FlushPacing`). A
     /// slow backend therefore gets more changes at a time. That saves work, because changes share the backend's disk
-    /// pages, and a later change of a key replaces an earlier one. The pauses also leave most of the time to the
-    /// journal and to clients.
+    /// pages, and a later change of a key replaces an earlier one. The pauses also keep the disk free for the journal
+    /// and for clients most of the time.
     func startFlushIfDue() {
         guard failure == nil, !isStopped else { return }
         let hasMergedBlockedFlush = mergeBlockedFlush()
@@ -101,15 +101,16 @@ extension NodeStorage {
     private func mergeBlockedFlush() -> Bool {
         guard view.isFlushing, degradations.flushErrorCode == .full, pendingFlushJob == nil, durable == appended,
             !view.active.isEmpty, view.deferredLookups.isEmpty,
-            // Merge early if there are many deletes, so that they do not use up the journal's space before freeing any.
+            // Merge early if many new entries (deletes, as the disk is full) have accumulated, so that they do not use
+            // up the journal's space before a flush frees any.
             flushSchedule.mayMergeFlush || view.active.journalBytes >= reserveUnitBytes, flusher.withdrawJob()
         else { return false }
         view.cancelFlush()
         return true
     }
 
-    /// Freezes the write buffer's active generation, and returns a job that flushes it. The job covers the journal up
-    /// to `appended`.
+    /// Freezes the overlay's active generation (the changes since the last flush began), and returns a job that flushes
+    /// it. The job covers the journal up to `appended`.
     func makeFlushJob() -> FlushJob {
         view.beginFlush()
         let generation = view.flushing
@@ -126,7 +127,8 @@ extension NodeStorage {
                 partitionCount: view.states.count),
             limits: FlushJob.Limits(operations: settings.flushOperations, bytes: settings.flushBytes))
         manifest.update(generation.changedPartitions, from: view, position: appended)
-        // Below this cluster level, an older release could flush without updating the manifest.
+        // Below this cluster level, an older release could flush without updating the manifest (the checksums of all
+        // partitions), so none is stored.
         if level >= ClusterLevel.verification { job.manifest = manifest }
         job.registerPartCounts = view.registerPartCounts
         for (partition, register) in generation.registers {

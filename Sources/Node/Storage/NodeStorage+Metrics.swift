@@ -3,15 +3,16 @@ public import KVProtocols
 /// The storage's size, and the limits that bound it.
 ///
 /// The *overlay* is the in-memory write buffer. The *ballast* is disk space that is preallocated for use on a full
-/// disk.
+/// disk. The *journal's reserve* is a preallocated file that only the journal uses on a full disk. The *disk reserve*
+/// is the threshold of free space below which writes other than deletes are rejected.
 extension NodeStorage {
     /// The estimated memory use of all changes that have not been flushed to the backend.
     public var overlayBytes: Int { view.overlayBytes }
 
     package var overlayLimitBytes: Int { settings.overlayLimitBytes }
 
-    /// Whether clients' writes should wait, because the overlay is at its limit, or frequent rewrites of one key have
-    /// made the unflushed part of the journal grow far beyond that limit.
+    /// Whether clients' writes should wait, because the overlay's memory exceeds `overlayLimitBytes`, or frequent
+    /// rewrites of one key have made the unflushed part of the journal more than four times that large.
     public var isOverLimit: Bool {
         exceedsOverlayLimit(settings.overlayLimitBytes)
     }
@@ -45,7 +46,7 @@ extension NodeStorage {
     /// `Reserves.defaultUnitBytes`.
     package var reserveUnitBytes: Int { directory.ballast.fileBytes }
 
-    /// The state of the disk. Reading it takes no lock.
+    /// Whether the disk is writable, low on space, blocked or corrupt. Reading it takes no lock.
     package var diskCondition: SpacePolicy.Disk {
         if isCorrupt { return .corrupt }
         guard let code = degradation?.code, code == .full || code == .readOnly else { return .writable }
@@ -182,9 +183,9 @@ extension NodeStorage {
         guard reserve > 0 else { return }
         let stored = metrics.bytesOnDisk - min(metrics.bytesReusable, metrics.bytesOnDisk)
         degradations.updateFreeSpace(bytes, reserve: reserve, storedBytes: stored)
-        // Delete the journal's spare files only if deletes have not freed enough space, and the spare files would
-        // restore the reserve. In all other cases the journal keeps them, because it could not allocate them again on a
-        // full disk.
+        // Delete the journal's spare files only if deleting keys has not freed enough space, and the spare files' space
+        // would restore the disk reserve. In all other cases the journal keeps them, because it could not allocate them
+        // again on a full disk.
         if degradations.isLowAfterDeletes, bytes + journalMetrics.spareBytes >= reserve {
             journal.changeSpares(.remove)
         }

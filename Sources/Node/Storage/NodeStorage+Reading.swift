@@ -7,8 +7,8 @@ extension NodeStorage {
         view.states[Int(partition.rawValue)]
     }
 
-    /// The digest of the records that were stored in the partition. If the backend has lost or changed records, it
-    /// differs from the digest of the records that reads return. O(1).
+    /// The digest (checksum) of the records that were written to the partition. If the backend has since lost or
+    /// changed records, this digest differs from one computed from the records that reads return. O(1).
     public func digest(of partition: PartitionID) -> PartitionDigest { view.digests[Int(partition.rawValue)] }
 
     /// Recomputes the digest from the records that the partition actually has. Afterwards, the digest no longer reveals
@@ -45,13 +45,14 @@ extension NodeStorage {
     package var prefetcher: Prefetcher { view.prefetcher }
 
     /// Returns whether the key's version, or its whole record if `value` is `true`, can be read without waiting for a
-    /// slow backend. If not, a reader thread starts to fetch the version or record; see `Prefetcher.takeMisses`.
+    /// slow backend. If not, a reader thread starts to fetch the version or record. The caller must then collect the
+    /// pending reads with `Prefetcher.takeMisses`.
     package func prefetch(_ partition: PartitionID, _ key: Key, value: Bool, lane: ReadLane) -> Bool {
         view.prefetch(partition, key, value: value, lane: lane)
     }
 
     /// Like `scanStep`, but returns `nil` instead of waiting for a slow backend. A reader thread then fetches the page,
-    /// with at least `readAhead` entries: see `Prefetcher.takeMisses`.
+    /// with at least `readAhead` entries. The caller must collect the pending reads with `Prefetcher.takeMisses`.
     package func scanStepIfReady(
         _ request: ScanRequest, readAhead: Int = 0
     ) throws(StorageError) -> (entries: [ScanPage.Entry], reach: Key?)? {

@@ -10,17 +10,18 @@ extension NodeStorage {
     /// Stores the record, regardless of the key's existing record. Like every change in this file, it is *staged*:
     /// visible to reads immediately, and durable only after `commit` and the journal's next sync. O(record size).
     ///
-    /// `replacing` must be the result of `version` for the key, so that the digest stays correct. If `version` throws
-    /// `.damaged`, pass the version if it is known from elsewhere. Otherwise pass `.zero`; the digest then shows that a
-    /// record was lost.
+    /// `replacing` must be the key's current version as `version(_:_:)` returns it, so that the digest stays correct.
+    /// If that method throws `.damaged`, pass the current version if it is known from elsewhere. Otherwise pass
+    /// `.zero`; the digest then shows that a record was lost.
     public func put(_ partition: PartitionID, _ key: Key, _ record: Record, replacing old: Version?) {
         view.put(partition, key, record, replacing: old)
         stage { $0.append(put: partition, key, record) }
         unappliedWrites.markStored(record.version, in: partition)
     }
 
-    /// Like `put`, but for a key whose previous version is unknown, because `version` has thrown a temporary error.
-    /// Until `resolveDeferredLookup` has looked up the replaced version, the digest is wrong and nothing is flushed.
+    /// Like `put`, but for a key whose previous version is unknown, because `version(_:_:)` has thrown a temporary
+    /// error. Until `resolveDeferredLookup` has looked up the replaced version, the digest is wrong and nothing is
+    /// flushed.
     package func putDeferringLookup(_ partition: PartitionID, _ key: Key, _ record: Record) {
         put(partition, key, record, replacing: nil)
         view.deferLookup(partition, key)
@@ -39,7 +40,8 @@ extension NodeStorage {
         try view.resolveDeferredLookup(partition)
     }
 
-    /// Removes the key. `replacing` must be the result of `version` for the key. O(key length).
+    /// Removes the key's record without leaving a tombstone. `replacing` must be the key's current version as
+    /// `version(_:_:)` returns it. O(key length).
     public func purge(_ partition: PartitionID, _ key: Key, replacing old: Version) {
         view.purge(partition, key, replacing: old)
         stage { $0.append(purge: partition, key) }
@@ -68,11 +70,11 @@ extension NodeStorage {
         unappliedWrites.forget(partition)
     }
 
-    /// Atomically removes every record, the digest and the transaction record of the partition, and stores `state`,
-    /// because promises must outlive the records.
+    /// Atomically removes every record, the digest and the transaction record of the partition, and stores `state`. The
+    /// state is kept because it holds this member's promise to reject lower ballots, which must outlive the records.
     public func wipe(_ partition: PartitionID, keeping state: PartitionState) {
-        // Put both entries into one frame, which survives a crash completely or not at all. They always fit into a new
-        // frame.
+        // Put the wipe entry and the state entry into one frame, which survives a crash completely or not at all. They
+        // always fit into a new frame.
         if !currentFrame.isEmpty { sealFrame() }
         wipe(partition)
         save(partition, state)

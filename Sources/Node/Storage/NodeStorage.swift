@@ -97,8 +97,8 @@ public final class NodeStorage {
     /// batches; a backend with atomic batches keeps its records in a few files.
     let usesFilePerRecord: Bool
 
-    /// The position of the last staged entry. Positions count entries, and never decrease over the life of the data
-    /// directory, even across restarts.
+    /// The journal position of the last staged entry. Positions count entries, and never decrease over the life of the
+    /// data directory, even across restarts.
     public internal(set) var appended: UInt64
     /// The position up to which every entry is on disk.
     public internal(set) var durable: UInt64
@@ -124,9 +124,9 @@ public final class NodeStorage {
     /// The time after which a backend batch is considered hung. By default a batch has at most 512 records, or 4,096 at
     /// the highest urgency (`FlushPacing.urgentBatchFactor`), so no working disk takes this long.
     var batchTimeout = Duration.seconds(5)
-    /// Whether the disk is full or has less free space than `Settings.reserveBytes`, but the journal still accepts
-    /// entries. Writes that add data should then be rejected, to leave space for deletes and repairs. `statistics`
-    /// updates this state, which clears when free space reaches 125% of the reserve.
+    /// Whether the disk is full or has less free space than the disk reserve (`Settings.reserveBytes`), but the journal
+    /// still accepts entries. Writes that add data should then be rejected, to leave space for deletes and repairs.
+    /// `statistics` updates this property, which becomes false when free space reaches 125% of the disk reserve.
     public var isDiskLow: Bool { degradations.isDiskLow(isBallastShort: directory.ballast.isShort) }
 
     /// The position up to which the backend has every entry.

@@ -4,8 +4,8 @@ import KVProtocols
 /// their own keys.
 ///
 /// A node with a full disk reserves space for these values, so that it finishes the transactions that it has begun
-/// before it begins others. The list is not persistent: a restarted node counts only the transaction records that it
-/// saves after the restart.
+/// before it begins others. The values are tracked only in memory: a restarted node counts only the transaction records
+/// that it saves after the restart.
 package struct UnappliedWrites {
     /// The minimum size of a tracked transaction record. Ignoring smaller records keeps this work off the common path.
     private let minimumBytes: Int

@@ -1,8 +1,9 @@
 import KVProtocols
 
 /// The write-ahead log in front of the backend. It consists of segment files, which contain frames (batches of
-/// entries). The files are preallocated and recycled: a *spare* is an unused file that waits to become a segment, and
-/// the *reserve* is an extra file for use when the disk is full.
+/// entries). An entry's *position* is its sequence number, not a byte offset. The files are preallocated and recycled:
+/// a *spare* is an unused file that waits to become a segment, and the *reserve* is an extra file for use when the disk
+/// is full.
 ///
 /// All methods block, and must be called by one thread at a time.
 ///
@@ -17,8 +18,8 @@ final class Journal {
     private static let maxSpareCount = 2
     /// The number of bytes that `fillAheadWithZeros` fills at a time.
     private static let zeroFillBytes = 1 << 20
-    /// The maximum length of a write after which `fillAheadWithZeros` writes zeros. For a longer write, the extra cost
-    /// of the sync is small compared with writing its bytes.
+    /// `fillAheadWithZeros` writes no zeros after a write that is longer than this. Syncing the file system's metadata
+    /// costs little compared with such a write.
     private static let maxZeroFilledWriteBytes = 64 << 10
     private static let zeros = [UInt8](repeating: 0, count: zeroFillBytes / 4)
 
@@ -45,7 +46,7 @@ final class Journal {
     /// The duration of the latest sync.
     private(set) var lastSyncNanoseconds: UInt64 = 0
     private let clock: NodeClock
-    /// Whether the last segment was written by an earlier process, and its unused space has not been freed.
+    /// Whether the last segment was written before the restart, and its unused space has not been freed.
     private var hasUnusedTail = true
     /// The amount of free disk space at which creating a spare file is retried; `nil` unless a spare file did not fit
     /// on the disk.
@@ -90,8 +91,8 @@ final class Journal {
         }
     }
 
-    /// Frees the unused space at the end of an earlier process's last segment, and returns the number of bytes freed.
-    /// The file's space is allocated again before the file is reused.
+    /// Frees the unused space at the end of the last segment from before the restart, and returns the number of bytes
+    /// freed. The file's space is allocated again before the file is reused.
     private func freeUnusedTail() -> Int {
         guard exchange(&hasUnusedTail, with: false), let last = segments.last else { return 0 }
         return last.file.punchHole(from: last.endOffset) ? last.file.length - last.endOffset : 0
@@ -220,8 +221,9 @@ final class Journal {
         }
     }
 
-    /// Allocates a second file if the journal has only one, and otherwise the reserve. A segment can be released only
-    /// after the next segment has started, so a journal with one file cannot continue for long once the disk is full.
+    /// Creates a spare file if the journal has only one file, and otherwise creates the reserve file. A segment can be
+    /// released only after the next segment has started, so a journal with one file cannot continue for long once the
+    /// disk is full.
     func addSpares() throws(StorageError) {
         guard missingSpareBytes > 0 else { return }
         // No segment has the number 0, so this name is unused.
@@ -263,7 +265,8 @@ final class Journal {
 
     private func recycle(_ segment: JournalSegment) throws(StorageError) {
         // Prefer to keep the file as the reserve, unless it has the length of a normal segment and there is no spare
-        // yet. A segment from an earlier process may have holes, so it cannot become the reserve.
+        // yet. A segment from before the restart (`writtenLength` is 0) may have holes, so it cannot become the
+        // reserve.
         if segment.writtenLength > 0, segment.file.length != segmentBytes || !spares.isEmpty,
             try reserve.adopt(segment.header.name, length: segment.file.length)
         {
@@ -340,8 +343,8 @@ final class Journal {
         } catch  where error.code == .full {
             if mayUseReserve, minimumLength <= reserve.length, let taken = try reserve.take() { return taken }
             // Free the unused tail of the previous segment, and allocate that space again immediately, before the
-            // backend can take it. The tail may be the part of the reserve that is kept for deletes. Subtracting
-            // `smallSegmentBytes` leaves a margin for partly used blocks.
+            // backend can take it. If that segment was made from the reserve, its tail may be the space that was kept
+            // for deletes. Subtracting `smallSegmentBytes` leaves a margin for partly used blocks.
             if case let tailBytes = freeUnusedTail() - smallSegmentBytes,
                 tailBytes > max(smallSegmentBytes, minimumLength)
             {
@@ -353,7 +356,7 @@ final class Journal {
         }
     }
 
-    /// Takes a spare file and makes sure that all its space is allocated. A file from an earlier process may have
+    /// Takes a spare file and makes sure that all its space is allocated. A file from before the restart may have
     /// holes, if it was copied or the disk was full.
     private func takeSpare() throws(StorageError) -> (JournalSpare, any StorageFile)? {
         while let spare = spares.popLast() {

@@ -98,8 +98,8 @@ struct StoredFrame {
 
     var lastPosition: UInt64 { firstPosition + UInt64(entryCount) - 1 }
 
-    /// Whether a frame that was written when `position` was already durable could start at `offset`. Checks only two
-    /// header fields.
+    /// Whether the bytes at `offset` may be the header of a frame that records a durable position of at least
+    /// `position`. Checks only that field and the magic number.
     static func mayStart(_ segment: UnsafeRawBufferPointer, at offset: Int, minDurablePosition position: UInt64) -> Bool
     {
         guard segment.count - offset >= JournalFrame.headerLength else { return false }

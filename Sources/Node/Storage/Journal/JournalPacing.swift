@@ -7,8 +7,8 @@
 /// client less than queueing for the CPU would. PostgreSQL's `commit_delay` does the same, but is set manually. See
 /// docs/maintainers/measurements.md for measurements.
 struct JournalPacing: Sendable {
-    /// The maximum delay, in microseconds. A longer delay would collect no more entries, because clients have no
-    /// further requests in progress.
+    /// The maximum delay, in microseconds. A longer delay would collect no more entries, because by then every client
+    /// is waiting for a response.
     static let maxDelayMicroseconds = 1_500
     /// The minimum number of entries that the last sync must have had for the next sync to be delayed. With that many,
     /// several clients may be waiting.

@@ -1,14 +1,15 @@
 import KVProtocols
 
-/// The result of opening a journal: the segments still in use, and every entry that the backend lacks, in order.
+/// The result of opening a journal: the segments still in use. `init` passes every entry that the backend lacks to a
+/// closure, in order.
 ///
 /// Reading stops at the first incomplete or invalid frame. That frame is the end of the journal if nothing was
 /// acknowledged after it. Otherwise the journal is corrupt, which is reported and never skipped.
 ///
-/// Corruption is mistaken for a write torn by a power failure in only two cases: it affects the journal's very last
-/// write, or everything after some point was zeroed. No later frame then proves that the data was once intact. In those
-/// cases, the recovered position is lower than a position that this node reported before. The controller detects the
-/// loss, because `NodeStorage.durable` otherwise never decreases.
+/// Corruption is mistaken for a write torn by a power failure in only two cases: the corruption affects the journal's
+/// very last write, or everything after some point was zeroed. No later frame then proves that the data was once
+/// intact. In those cases, the recovered position is lower than a position that this node reported before. The
+/// controller detects the loss, because `NodeStorage.durable` otherwise never decreases.
 struct JournalRecovery {
     let files: JournalDirectory
     let directoryID: UInt64
@@ -22,8 +23,9 @@ struct JournalRecovery {
     /// - Parameters:
     ///   - applied: the position up to which the backend has every entry; `nil` for a backend that is not durable,
     ///     whose journal may begin anywhere.
-    ///   - entry: called with each entry after `applied`.
-    /// - Throws: `.damaged`, `.foreign`, or the errors of reading files and of `entry`.
+    ///   - entry: called with the position and the content of each entry after `applied`.
+    /// - Throws: `.damaged`, `.foreign` if the journal belongs to another data directory or has an unsupported format,
+    ///   or the errors of reading files and of `entry`.
     init(
         files: JournalDirectory, directoryID: UInt64, segmentBytes: Int, applied: UInt64?,
         entry: (UInt64, JournalEntry) throws(StorageError) -> Void
@@ -89,7 +91,8 @@ struct JournalRecovery {
             nextPosition ?? (isBackendDurable ? min(header.firstPosition, applied + 1) : header.firstPosition)
         guard header.firstPosition >= expected else { throw Journal.corruptionError("segments overlap", path: name) }
         guard header.firstPosition == expected || (isBackendDurable && header.firstPosition <= applied + 1) else {
-            // The journal releases entries only after the backend has stored them.
+            // The journal releases entries only after the backend has stored them. If the first entries are gone and
+            // the backend has none, the backend has therefore lost its data.
             if isBackendDurable, nextPosition == nil, applied == 0 { throw Self.missingDatabaseError }
             throw Journal.corruptionError("entries \(expected) to \(header.firstPosition - 1) are missing", path: name)
         }

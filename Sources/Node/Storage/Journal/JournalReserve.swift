@@ -21,7 +21,7 @@ struct JournalReserve {
     private let files: JournalDirectory
     private(set) var exists: Bool = false
 
-    /// Adopts the reserve file of an earlier process, if its length is in `lengths`.
+    /// Adopts the reserve file from before the restart, if its length is in `lengths`.
     init(_ files: JournalDirectory, lengths: ClosedRange<Int>) throws(StorageError) {
         self.files = files
         maximumLength = lengths.upperBound

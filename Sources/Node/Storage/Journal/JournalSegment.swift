@@ -93,7 +93,8 @@ struct SegmentHeader: Hashable {
     }
 }
 
-/// A segment that holds entries which the backend may still lack.
+/// A segment file that the journal has not released yet, because the backend may still lack its entries or new frames
+/// are appended to it.
 struct JournalSegment {
     var header: SegmentHeader
     var file: any StorageFile
@@ -108,7 +109,8 @@ struct JournalSegment {
 /// A former segment's file that is kept for reuse.
 struct JournalSpare {
     var name: String
-    /// The length up to which the file is known to have been written; 0 if this process did not write the file.
+    /// The length up to which the file is known to have been written; 0 if it has not been written since the journal
+    /// was opened.
     var writtenLength = 0
     /// Whether the file is known to have no holes.
     var isAllocated: Bool = false

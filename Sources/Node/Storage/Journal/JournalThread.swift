@@ -207,7 +207,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         return write()
     }
 
-    /// Writes the pending frames. While the disk is full they stay pending.
+    /// Writes `unwrittenFrames`. While the disk is full, the frames stay there for a retry.
     private func write() -> WorkerStep {
         do {
             try journal.write(&unwrittenFrames) { done in finishWrite(done) }

@@ -28,7 +28,7 @@ public struct StorageStatistics: Hashable, Sendable {
     /// The disk space that the node uses in addition to its backend: the journal with its spare files, and the ballast
     /// (space that is preallocated for a full disk).
     package var reservedBytes: UInt64 = 0
-    /// The number of bytes that the journal's reserve file and the ballast together lack to reach their full size.
+    /// The total number of bytes by which the journal's reserve file and the ballast are smaller than their full sizes.
     package var missingReserveBytes: UInt64 = 0
     /// The space that is available for new replicas; see `Heartbeat.bytesForMoves`.
     package var bytesForMoves: UInt64?
