@@ -3,8 +3,8 @@ import KVProtocols
 /// The reasons why the storage temporarily cannot accept writes. Each reason begins and ends independently, and is
 /// stored as the error to report.
 ///
-/// The ballast is the disk space that is preallocated for use on a full disk. `isBallastShort` means that part of it
-/// has been used and not restored, which is also a reason.
+/// One more reason is not stored here, but passed in as `isBallastShort`: part of the ballast (the disk space that is
+/// preallocated for use on a full disk) has been used and not restored.
 struct Degradation {
     private static let oversizedErrorLifetimeMilliseconds: UInt64 = 5_000
 
@@ -76,9 +76,9 @@ struct Degradation {
 
     static func freeBytesToResumeWrites(reserve: UInt64) -> UInt64 { reserve + reserve / 4 }
 
-    /// Compares the free bytes with the reserve. Once the disk is low on space, that state clears only when free space
-    /// reaches 125% of the reserve. The extra 25% is waived once most of the data is deleted, because a small disk may
-    /// not have that much space even when empty.
+    /// Compares the free bytes with the reserve. Once the disk is low on space, it counts as low until the free space
+    /// reaches 125% of the reserve. After more than half of the data is deleted, 100% is enough, because a small disk
+    /// may not reach 125% even when empty.
     /// - Parameter storedBytes: the size of the backend's data, in bytes.
     mutating func updateFreeSpace(_ freeBytes: UInt64, reserve: UInt64, storedBytes: UInt64 = 0) {
         peakStoredBytes = lowSpaceDegradation == nil ? storedBytes : max(peakStoredBytes, storedBytes)

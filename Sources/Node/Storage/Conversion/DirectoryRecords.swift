@@ -5,9 +5,10 @@ extension StorageConversion.Place {
     /// by partition and key, in pages of up to 1,000 records or 16 MiB. Records that are only in the journal are first
     /// flushed to the backend. A transaction that the node knows to have taken effect is included completely, and any
     /// other transaction is omitted completely.
+    /// - Parameter partitions: the cluster's number of partitions.
     /// - Throws: `.inUse` while a node runs in the directory, `.foreign` if the directory holds no data of this backend
-    ///   type or some of its files have been moved aside, `.unsupported` for a backend that is not durable, `.damaged`
-    ///   if a record fails verification, the backend's errors as `StorageError`, and the errors of `body`.
+    ///   type or a `DataDirectory.setAside` of it was interrupted, `.unsupported` for a backend that is not durable,
+    ///   `.damaged` if a record fails verification, the backend's errors as `StorageError`, and the errors of `body`.
     public func records(_ partitions: Int, _ body: ([(key: Key, record: Record)]) throws -> Void) throws {
         let disk = SystemDisk()
         try flushJournalToBackend(partitions, disk)
@@ -32,9 +33,9 @@ extension StorageConversion.Place {
 private enum DirectoryRecords {
     /// Returns the writes of chosen transactions that this member has not stored yet, in key order.
     ///
-    /// The leader sends a transaction's writes only once the transaction is chosen, and every earlier transaction in
-    /// the transaction record is then chosen too. All transactions up to the last one with a stored write have
-    /// therefore taken effect. A newer stored version of a written key, from the same leader, proves this as well.
+    /// The leader sends a transaction's writes only once the transaction is chosen. A stored write therefore proves
+    /// that its transaction is chosen, and so does a newer stored version of the same key from the same leader. Every
+    /// earlier transaction in the transaction record is then chosen too.
     static func missingWrites(of partition: PartitionID, in backend: any StorageBackend) throws(StorageError)
         -> [KeyRecord]
     {

@@ -1,11 +1,11 @@
 import KVProtocols
 
-/// Copies a backend that is in use into an empty one, and verifies the result.
+/// Copies a backend that is in use (the source) into an empty one (the target), and verifies the result.
 ///
-/// The steps of the copy alternate with the source's batches and never overlap them. Each batch is repeated in the
-/// target for the keys that have been copied, so the target always equals the source up to the copy's position.
-/// Verification must see the data as a restarted node would, so the caller reopens the target first. Reopening can take
-/// a long time, during which the source continues to apply batches.
+/// The steps of the copy alternate with the write batches that the source applies, and never overlap them. A batch's
+/// changes to keys that are already copied are repeated in the target, so the target always equals the source up to the
+/// last copied key. Verification must see the data as a restarted node would, so the caller reopens the target first.
+/// Reopening can take a long time, during which the source continues to apply batches.
 final class LiveCopy {
     /// The size limits of one step. The node cannot flush during a step.
     static let stepLimits = FlushJob.Limits(operations: 4_000, bytes: 4 << 20)
@@ -155,7 +155,7 @@ final class LiveCopy {
     }
 
     /// Compares a verified copy with the source's digests, and copies and verifies all metadata. Must be called between
-    /// two flushes, when no value is half written.
+    /// two flushes, so that none of the source's metadata is half written.
     /// - Parameter nodeMetadataNames: the names of the node's metadata entries, excluding the entries that the storage
     ///   layer owns.
     /// - Returns: `false` if the verification starts over, because the seed of the source's digests has changed since

@@ -14,10 +14,10 @@ struct SpaceCheck {
 
     /// Creates a check that keeps the disk reserve free, except during a compaction.
     ///
-    /// A compaction may use the disk reserve for this reason: if a backend neither shrinks nor reports its reusable
-    /// space, deletes free no space until a compaction, so the node could not otherwise accept writes again.
-    /// `requireFreeSpace` still leaves a margin, so that other writes need not use the space that is preallocated for a
-    /// full disk (the ballast file and the journal's reserve).
+    /// A compaction may use the disk reserve, because it can be the only way for the node to accept writes again: if a
+    /// backend neither shrinks nor reports its reusable space, deletes free no space until it is compacted. Even then,
+    /// `requireFreeSpace` leaves a margin, so that other writes need not use the space that is preallocated for a full
+    /// disk (the ballast file and the journal's reserve).
     /// - Parameter reserveBytes: the setting `limits.disk_reserve_bytes`.
     init(directory: DataDirectory, reserveBytes: Int, isCompaction: Bool) throws(StorageError) {
         let volume = try directory.disk.space(in: directory.path).totalBytes
@@ -25,9 +25,9 @@ struct SpaceCheck {
         self.reserveBytes = isCompaction ? 0 : Reserves.diskReserveBytes(configured: reserveBytes, volumeBytes: volume)
     }
 
-    /// Estimates the minimum size of a copy: the size of the keys and values, extrapolated from a sample, or the size
-    /// of the backend's live pages if that is smaller. An upper bound would reject a fragmented store exactly when
-    /// compaction is needed most.
+    /// Estimates the minimum size of a copy: the size of the keys and values, extrapolated from a sample, or the used
+    /// part of the backend's files if that is smaller. The estimate is low on purpose: a high one would make the space
+    /// check reject the compaction of a fragmented store, which needs it most.
     static func estimateCopyBytes(_ backend: any StorageBackend, partitions: Int) throws(StorageError) -> UInt64 {
         let statistics = try backend.statistics()
         var (records, bytes): (UInt64, UInt64) = (0, 0)

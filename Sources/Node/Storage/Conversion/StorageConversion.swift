@@ -78,13 +78,13 @@ public struct StorageConversion {
     /// Converts the data; see `StorageConversion`. Cost: every record is read twice and written once, in batches of up
     /// to 16 MiB.
     /// - Parameters:
-    ///   - nodeMetadataNames: returns the names of the node's metadata entries. The storage layer's own entries need
-    ///     not be listed.
+    ///   - nodeMetadataNames: receives the old backend, and returns the names of the node's metadata entries. The
+    ///     storage layer's own entries need not be listed.
     ///   - report: called periodically, on this thread.
     /// - Throws: `.inUse` while a node runs in either directory; `.foreign` if the new directory holds something else,
-    ///   or either directory is partly moved aside; `.unsupported` if the new backend is not durable; `.damaged` if a
-    ///   record fails verification (the cluster replaces it from other replicas: start the node and wait for a scrub),
-    ///   or the data read back from the new directory differs; and the backends' errors.
+    ///   or a `DataDirectory.setAside` of either directory was interrupted; `.unsupported` if the new backend is not
+    ///   durable; `.damaged` if a record fails verification (the cluster replaces it from other replicas: start the
+    ///   node and wait for a scrub), or the data read back from the new directory differs; and the backends' errors.
     public func run(
         nodeMetadataNames: (any StorageBackend) throws(StorageError) -> [String], report: @escaping (Progress) -> Void
     ) throws(StorageError) -> Summary {
@@ -168,8 +168,8 @@ public struct StorageConversion {
         } catch {
             try new.close()
             guard !isResumed, !wasEmpty || error.code == .foreign else { throw error }
-            // Remove the conversion's files, so that the next attempt is not treated as resumed. A resumed conversion
-            // would adopt the data that the store already holds.
+            // The target's store could not be claimed, and may hold other data. Remove the conversion's files, because
+            // the next attempt would otherwise count as resumed and adopt that data.
             for name in try disk.entryNames(in: target.path) where !namesBeforeOpen.contains(name) {
                 try removeTree("\(target.path)/\(name)")
             }
@@ -224,10 +224,10 @@ public struct StorageConversion {
 }
 
 extension StorageConversion.Place {
-    /// Flushes the whole journal to the backend, and stops cleanly as a node would.
+    /// Opens the node's storage, flushes the whole journal to the backend, and shuts the storage down cleanly.
     func flushJournalToBackend(_ partitions: Int, _ disk: any StorageDisk) throws(StorageError) {
-        // A directory whose content is partly moved aside (see `DataDirectory.setAside`) may already lack its marker.
-        // Such a directory passes this check, so that opening it below fails with a message that explains the remedy.
+        // After an interrupted `DataDirectory.setAside`, the file that names the backend type may already be gone. Such
+        // a directory passes this check, so that opening it below fails with a message that explains the remedy.
         let isPartlySetAside = try DataDirectory.isBeingSetAside(path, disk)
         let storedBackendType = try DataDirectory.storedBackendType(of: path, disk)
         guard isPartlySetAside || storedBackendType == type else {

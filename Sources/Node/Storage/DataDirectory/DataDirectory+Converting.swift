@@ -2,9 +2,9 @@ import KVProtocols
 
 /// The files that mark the source and target directories during and after a conversion to another backend.
 ///
-/// The target's `.kv` contains the file `converting` until all data is copied and verified. Until then, the target
-/// lacks the file `.kv/backend` (its `DirectoryMarker`) and cannot be opened. Afterwards, the source's `.kv` contains
-/// the file `converted`, because both directories have the same identity and only one may be used.
+/// While the data is copied and verified, the target has the file `.kv/converting` instead of `.kv/backend` (its
+/// `DirectoryMarker`), and cannot be opened. Afterwards, the source has the file `.kv/converted`, which keeps it from
+/// being opened: both directories have the same identity, and only one may be used.
 extension DataDirectory {
     static let convertingFileName = "converting"
     static let convertedFileName = "converted"
@@ -162,8 +162,8 @@ extension DataDirectory {
     static func finishConversion(
         from source: String, to target: String, type: String, identity: UInt64, level: Int, _ disk: any StorageDisk
     ) throws(StorageError) {
-        // If one of these files already exists, its directory is synced, because the call that wrote the file may not
-        // have made it durable.
+        // The source's `converted` file or the target's marker may exist from an interrupted call, which may not have
+        // made it durable. In that case, the file's directory is synced.
         if try conversionTarget(of: source, disk) == nil {
             try writeText(target, "\(source)/.kv", convertedFileName, disk)
         } else {

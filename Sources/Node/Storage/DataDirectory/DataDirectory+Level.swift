@@ -10,7 +10,8 @@ struct DirectoryMarker: Hashable {
     var type: String
     var identity: UInt64
     var level = ClusterLevel.oldest
-    /// Whether the backend's files are in `.kv/staging`. Older releases reject such a marker as a newer format.
+    /// Whether the backend's files are in `.kv/staging`, where a running node copies them to convert or compact its
+    /// backend. Older releases reject such a marker as a newer format.
     var isStaged = false
 
     private static let prefix = "kv-data-folder "

@@ -1,7 +1,7 @@
 public import KVProtocols
 
 /// Moves a data directory's content aside, into a subdirectory, when its node starts from scratch with another backend
-/// or as a new member. Nothing is deleted.
+/// or with a new identity. Nothing is deleted.
 extension DataDirectory {
     /// The name of the set-aside marker: a file in `.kv` that exists while the content is being moved aside. It
     /// contains the name of the destination directory.
@@ -153,8 +153,9 @@ extension DataDirectory {
         guard try disk.entryNames(in: kvDirectory).contains(setAsideMarkerName) else { return }
         let destination = try setAsideDestination(path, disk)
         if try disk.entryNames(in: kvDirectory).contains(convertingFileName) {
-            // The conversion that created this data is complete, but has not removed its `converting` file. If that
-            // file stayed, repeating the conversion would give the data's identity to the next node that starts here.
+            // This directory was the target of a conversion that completed but did not remove its `converting` file. If
+            // that file stayed, repeating the conversion would give the moved data's identity to the next node that
+            // starts here.
             try disk.remove("\(kvDirectory)/\(convertingFileName)")
         }
         // Make the set-aside marker durable before moving anything. The process that wrote the marker may have been

@@ -43,9 +43,10 @@ public final class DataDirectory: Sendable {
             newIdentity: UInt64.random(in: 1...UInt64.max))
     }
 
-    /// - Parameter newIdentity: the identity for a directory without data. With `nil`, only a directory that a node has
-    ///   already used can be opened: an empty directory is not initialized, and an interrupted `setAside` is not
-    ///   completed.
+    /// - Parameters:
+    ///   - newIdentity: the identity for a directory without data. With `nil`, only a directory that a node has already
+    ///     used can be opened: an empty directory is not initialized, and an interrupted `setAside` is not completed.
+    ///   - reserveUnit: the size of one ballast file, in bytes.
     init(
         path: String, backendType: String, disk: any StorageDisk, newIdentity: UInt64?,
         reserveUnit: Int = Reserves.defaultUnitBytes
@@ -158,8 +159,8 @@ public final class DataDirectory: Sendable {
         }
     }
 
-    /// Rejects a directory that has no marker and is not empty, because the file backend would mistake any file in it
-    /// for a key.
+    /// Rejects a directory that has no marker and is not empty. The `file` backend stores each key as a file, and would
+    /// mistake the existing files for keys.
     private static func requireMarkerOrEmpty(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         var names = try disk.entryNames(in: path)
         var remedy = "choose an empty directory"

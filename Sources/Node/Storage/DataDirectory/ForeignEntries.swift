@@ -26,8 +26,10 @@ package struct ForeignEntries {
         }
     }
 
-    /// Checks that the names of a backend's files do not conflict with these entries.
-    /// - Parameter created: the entries that the backend has created in another directory.
+    /// Checks that a backend can store its files in the data directory without a name conflict with the foreign
+    /// entries.
+    /// - Parameter created: the names of the entries that the backend has created in another directory, which it needs
+    ///   in addition to `files`.
     /// - Throws: `.foreign`, with the names of the conflicting entries.
     package func requireNoNameConflicts(for files: BackendFiles, created: [String] = []) throws(StorageError) {
         var needed = Set(created)

@@ -7,8 +7,8 @@ import KVProtocols
 /// record until the flush is complete.
 enum BackendRegister {
     private static let partBytes = 512 << 10
-    /// An upper bound for the number of parts. It is never exceeded, because a transaction record holds at most
-    /// `maximumTransactionBytes` of transactions, plus one more transaction, plus their keys.
+    /// An upper bound for the number of parts. It is never exceeded, because a transaction record holds transactions of
+    /// at most `MachineSettings.maximumTransactionBytes` in total, plus one more transaction, plus their keys.
     private static let maximumParts = 256
 
     static func partName(_ part: Int) -> String { part == 0 ? "register" : "register_\(part)" }
@@ -53,7 +53,8 @@ enum BackendRegister {
         return parts
     }
 
-    /// Reads and decodes the transaction record. Returns `nil` if there is none.
+    /// Reads and decodes the transaction record, and returns it with its number of parts. Returns `nil` if there is
+    /// none.
     /// - Throws: the same errors as `readParts`.
     static func readRegister(
         _ backend: any StorageBackend, _ partition: PartitionID

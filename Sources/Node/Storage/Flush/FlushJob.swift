@@ -21,7 +21,8 @@ struct FlushJob: Sendable {
     let limits: Limits
     /// Whether deletes must be applied first, because the disk was full and they free space that other operations need.
     var deletesFirst = false
-    /// The size at or above which a metadata value is assumed to be a part of a large transaction record.
+    /// The size at or above which a metadata value is assumed to be a part of a large transaction record. On a full
+    /// disk, such a part counts as new data, like a put; see `onlyConsumesSpace`.
     var largeMetadataBytes = Reserves.defaultUnitBytes
     /// Whether `applyDeletes` has completed.
     private var hasAppliedDeletes = false
@@ -48,8 +49,9 @@ struct FlushJob: Sendable {
     /// Applies the whole job. The call may be repeated after any error, because every operation specifies an end result
     /// that does not depend on the previous state.
     /// - Parameters:
-    ///   - freeBallast: called when the disk is full, with the error and whether the batch contains values. Returns
-    ///     whether it has freed preallocated space (the ballast), in which case the batch is applied again.
+    ///   - freeBallast: called when the disk is full, with the error and whether the batch adds data (see
+    ///     `onlyConsumesSpace`). Returns whether it has freed preallocated space (the ballast), in which case the batch
+    ///     is applied again.
     ///   - betweenBatches: called between batches with the number of operations in the previous batch. Returns the
     ///     limits of the next batch.
     /// - Throws: the errors of the backend's `apply`.
@@ -124,8 +126,8 @@ struct FlushJob: Sendable {
         let id = PartitionID(UInt16(partition))
         let changes = generation.partitions[partition]
         if let register = generation.registers[partition] {
-            // The transaction record's parts come first, so that a batch boundary between two parts does not separate
-            // the partition's records from their digest.
+            // The transaction record is split into parts, which may span batches. They come first, because between the
+            // partition's records and their digest they could push the digest into a later batch.
             for part in BackendRegister.operations(id, register, previousPartCount: registerPartCounts[partition] ?? 1)
             {
                 try batch.add(part, bytes: part.metadataBytes)

@@ -7,8 +7,8 @@ import KVProtocols
 /// Batches are therefore small, and the disk is free for the journal between them.
 ///
 /// In total, a flush pauses for a multiple of its working time, up to a limit that bounds how long a value takes to
-/// reach the backend. Spreading the pause between small batches takes no longer than one large batch followed by one
-/// pause.
+/// reach the backend. That total is divided among the batches, so many small batches pause no longer than one large
+/// batch would.
 enum FlushPacing {
     /// How urgently the current flush must finish, based on the backlog of changes that wait for the next flush.
     enum Urgency: Comparable {

@@ -48,7 +48,8 @@ struct FlushSchedule {
 
     var isIdle: Bool { nowMilliseconds >= lastChangeAtMilliseconds + FlushSchedule.idleAfterMilliseconds }
 
-    /// Whether the current flush is old enough to be merged with later changes.
+    /// Whether the current flush started so long ago that, if a full disk blocks it, later changes may be merged into
+    /// it.
     var mayMergeFlush: Bool { nowMilliseconds >= flushStartedAtMilliseconds + FlushSchedule.mergeAfterMilliseconds }
 
     mutating func tick(nowMilliseconds now: UInt64, appended: UInt64) {

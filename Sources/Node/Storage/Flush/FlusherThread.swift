@@ -78,8 +78,8 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     /// request new statistics from the flusher's thread.
     func statistics(refreshing: Bool) throws(StorageError) -> BackendStatistics {
         let cached = monitor.update { state in
-            // The first call always sends a request, because the flusher also creates the ballast (the space that is
-            // preallocated for a full disk) when it handles one.
+            // The first call always requests a refresh, because a refresh on the flusher's thread also creates the
+            // ballast (the space that is preallocated for a full disk).
             state.isStatisticsRefreshRequested =
                 state.isStatisticsRefreshRequested || refreshing || state.cachedStatistics == nil
             return state.cachedStatistics
@@ -257,9 +257,9 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     }
 
     /// Whether to retry the flush after this error. A retry is safe because the journal has everything that the backend
-    /// lacks, and a backend keeps working after any transient error. After a failed commit or sync, a backend reports
-    /// `.poisoned` instead, which is permanent. Corruption is permanent too, but is treated as transient because intact
-    /// records stay readable; see `NodeStorage.isCorrupt`.
+    /// lacks, and a backend keeps working after any transient error. A failed commit or sync is not transient: the
+    /// backend then reports `.poisoned`. Corruption (`.damaged`) does not go away either, but the flush is retried
+    /// because intact records stay readable; see `NodeStorage.isCorrupt`.
     private static func isTransient(_ error: StorageError) -> Bool {
         switch error.code {
         case .full, .readOnly, .inUse, .io, .damaged, .unsupported: true
@@ -270,8 +270,8 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     /// Frees part of the ballast (the space that is preallocated for a full disk) for a batch that failed because the
     /// disk is full. Returns whether any space was freed.
     ///
-    /// A batch that stores values, as opposed to only deleting, gets only half of the ballast. It may use the ballast
-    /// at all because its last values were accepted before the node knew that the disk was full.
+    /// A batch that stores values may use the ballast, because the node accepted those values before it knew that the
+    /// disk was full. Such a batch gets at most half of the ballast, so that the rest is left for deletes.
     private func freeBallast(_ error: StorageError, _ holdsValues: Bool) -> Bool {
         guard ballast?.freeSome(keepingHalf: holdsValues) == true else { return false }
         notify(.flushFailed(error))

@@ -90,8 +90,8 @@ struct StorageManifest: Sendable {
 extension PartitionDigest {
     var bucketSum: UInt64 { buckets.reduce(0, &+) }
 
-    /// Returns a digest whose buckets add up to the given total, and that differs from this digest in every bucket. The
-    /// result stands for a loss of records in an unknown bucket.
+    /// Returns a digest whose buckets add up to the given total, and that differs from this digest in every bucket. It
+    /// is used when the total shows that records were lost, but not from which bucket, so every bucket has to mismatch.
     func differingInEveryBucket(sum targetSum: UInt64) -> PartitionDigest {
         var sums = buckets.map { $0 &+ 1 }
         sums[0] &+= targetSum &- sums.reduce(0, &+)
