@@ -2,8 +2,10 @@
 package protocol CommandEnvironment: AnyObject {
     var cursors: CursorTable { get }
     var scriptEngine: (any ScriptEngine)? { get }
-    /// Returns the number of blocked clients that wait for the key and arrived before `ticket`.
-    /// - Parameter group: if set, only the readers of this consumer group are counted.
+    /// Returns the number of blocked clients that wait for the key and are ahead of `ticket` in the queue.
+    /// - Parameters:
+    ///   - group: if set, only the readers of this consumer group are counted.
+    ///   - ticket: a blocked client's position in the queue, or `nil` to count the whole queue.
     func waiterCount(for key: Bytes, in database: Int, type: ValueType, group: Bytes?, before ticket: UInt64?) -> Int
     var subscriberCountsByPattern: [Bytes: Int] { get }
     /// For each listener, the number of its clients that subscribe to each topic.
@@ -26,8 +28,8 @@ package final class CommandContext {
 
     /// The approximate length of a RESP value's header and line ending.
     private static let framingBytes = 12
-    /// The argument count above which `call` prefetches a command's keys. The keys of commands with fewer arguments are
-    /// loaded before their group commit starts.
+    /// The argument count above which `call` prefetches a command's keys. The keys of commands with fewer arguments
+    /// have already been loaded, at the start of the group commit.
     private static let prefetchThreshold: Int = 256
 
     package let keyspace: Keyspace
@@ -39,7 +41,7 @@ package final class CommandContext {
     package var hasWritePermission = true
     /// Whether the command runs outside a transaction or script. Only then can it block or continue later.
     package var isStandalone = true
-    /// Whether replies go to a client, so that commands may return `Reply.encoded`.
+    /// Whether replies go to a client rather than to a script. Only then may commands return `Reply.encoded`.
     package var encodesReplies = false
     /// The client's position in the queue of blocked clients. It is set only while a blocking command is being retried.
     package var ticket: UInt64?
@@ -140,7 +142,7 @@ package final class CommandContext {
 
     package func put(_ key: Bytes, _ entry: Entry) throws { try keyspace.put(key, entry, in: database) }
 
-    /// Stores a string, and emits a keyspace event.
+    /// Stores the entry of a string value, and emits a keyspace event of the class `string`.
     func put(_ key: Bytes, _ entry: Entry, event: String) throws {
         try put(key, entry)
         notify(.string, event, key)
@@ -166,8 +168,8 @@ package final class CommandContext {
 
     // MARK: Blocking and incremental commands
 
-    /// Whether a blocking pop may take an element from the key now. The key must have more elements than there are
-    /// clients that have waited longer.
+    /// Whether a blocking pop may take an element from the key now. Outside a transaction or script, an element must
+    /// remain after one is set aside for each client that has waited longer.
     /// - Throws: `CommandError.wrongType` if the key has another type. On a retry it returns `false` instead, so that
     ///   the client keeps waiting as it does in Redis.
     package func isReady(_ key: Bytes, as type: ValueType) throws -> Bool {
@@ -195,8 +197,9 @@ package final class CommandContext {
         return reply
     }
 
-    /// Runs a standalone command again in a later group commit, with `resumePosition` set. The client receives the
-    /// sum of the integer replies, or the concatenation of the array replies.
+    /// Arranges for the command to run again in a later group commit, with `resumePosition` set to `position`. The
+    /// command must be outside a transaction or script. The client receives one reply for all runs: the sum of their
+    /// integers, or the concatenation of their arrays.
     package func continueLater(at position: Bytes) { nextResumePosition = position }
 
     /// Parses the timeout of a blocking command, from seconds to milliseconds.

@@ -3,8 +3,9 @@ import KVProtocols
 /// Maps the numeric cursors of SCAN, HSCAN, SSCAN and ZSCAN to positions. The table is bounded and in memory only. An
 /// unknown cursor restarts its iteration, which repeats elements but misses none.
 ///
-/// A cursor is evicted only by cursors in the same pool. In particular, the many steps of a fast iteration cannot evict
-/// the current cursor of a slow iteration.
+/// The cursors are divided into pools, and a cursor is evicted only by cursors in the same pool. A cursor moves to
+/// another pool once a client has used it, so the many steps of a fast iteration cannot evict the current cursor of a
+/// slow iteration.
 package final class CursorTable {
     /// A bounded map from cursors to positions. It keeps at least the newest `capacityBytes` bytes of positions, and at
     /// most twice that.

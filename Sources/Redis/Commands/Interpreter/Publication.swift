@@ -1,8 +1,8 @@
 /// A message for subscribers, which is delivered once the group commit that produced it is durable.
 package enum Publication: Sendable {
     case message(channel: Bytes, Bytes)
-    /// A keyspace event. The names of its channels are built only on delivery, because one command can emit hundreds of
-    /// thousands of events.
+    /// A keyspace event. The unlabelled value is its name, such as `del`. The names of its channels are built only on
+    /// delivery, because one command can emit hundreds of thousands of events.
     case event(String, key: Bytes, database: Int, channels: EventClasses)
 
     /// The memory limit for the publications of a group commit, and for the publications that await delivery. Keyspace
@@ -31,7 +31,8 @@ package enum Publication: Sendable {
         case .event(let name, let key, let database, let channels):
             var messages: [(channel: Bytes, message: Bytes)] = []
             let prefix: Bytes = channels.contains(.keyspace) ? Array("__keyspace@\(database)__:".utf8) : []
-            // Enforce the channel length limit, because the limits on patterns alone do not bound the matching time.
+            // Skip a channel name that exceeds the length limit. The limits on patterns alone do not bound the time
+            // that matching them against the name takes.
             if !prefix.isEmpty, prefix.count + key.count <= CommandLimits.channelBytes {
                 messages.append((prefix + key, Array(name.utf8)))
             }

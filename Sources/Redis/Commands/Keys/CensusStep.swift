@@ -20,7 +20,7 @@ package struct KeyCount: Hashable, Sendable {
     }
 }
 
-/// One short step of the scan that counts the keys of all numbered databases. Since cluster level 9.
+/// One short step of the census: the scan that counts the keys of all numbered databases. It requires cluster level 9.
 ///
 /// A listener requests a step by sending DBSIZE with a resume position that starts with NUL. No stored key contains
 /// NUL, and no client can set such a position. The NUL is followed by the database number and the position in that
@@ -30,7 +30,7 @@ package struct CensusStep {
     private static let maximumSampleKeys: Int = 64
     private static let maximumSampleBytes: Int = 256 << 10
 
-    /// The keys that this step counted, indexed by database number.
+    /// The statistics of the keys that this step listed, indexed by database number.
     package private(set) var counts: [KeyCount] = Array(repeating: KeyCount(), count: CommandLimits.databaseCount)
     /// The step's cost, as a number of listed keys. A kilobyte of values counts as one key.
     package private(set) var cost: Int = 0
@@ -40,8 +40,9 @@ package struct CensusStep {
     static func isRequested(_ context: CommandContext) -> Bool { context.resumePosition?.first == 0 }
 
     init(_ context: CommandContext) throws {
-        // `allowsBlindWrites` is set once a barrier operation has shown that a new leader's replica has every committed
-        // key. A scan that started earlier would wait for that barrier, and would make all other commands wait too.
+        // A new leader's replica may lack committed keys until a barrier operation has completed, which sets
+        // `allowsBlindWrites`. Until then a scan would wait for the barrier, and would make all other commands wait
+        // too.
         guard context.keyspace.allowsBlindWrites else { throw CommandError("the leader is not ready to count keys") }
         let position: Bytes = context.resumePosition ?? []
         var database: Int = Int(position.dropFirst().first ?? 0)

@@ -1,4 +1,4 @@
-/// Commands on whole keys of any type. Only COPY touches the pages of a collection.
+/// Commands on whole keys of any type. Only COPY touches the B-tree pages of a collection.
 enum KeyCommands {
     static let all = [
         Command("del", -2, .removal, keys: .all, delete),

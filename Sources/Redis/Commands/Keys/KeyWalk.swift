@@ -1,5 +1,5 @@
-/// Iterates over the keys of the selected database in bounded steps. Work is counted in pages, not keys, because a page
-/// of tombstones costs as much as a page of live keys.
+/// Iterates over the keys of the selected database in bounded steps. A *page* here is the result of one scan, not a
+/// B-tree page. Work is counted in pages, not keys, because a page of tombstones costs as much as a page of live keys.
 enum KeyWalk {
     static let pageSize = 1_000
     /// The page limit for one call of SCAN, and for one step of a command that can continue in a later group commit.
@@ -7,8 +7,8 @@ enum KeyWalk {
     /// The page limit for a command that must finish in one group commit.
     static let maximumPages = 200
 
-    /// Passes the keys to `visit`, page by page. Outside a transaction or script, the command visits only one step's
-    /// keys and continues later.
+    /// Passes the keys to `visit`, page by page. Outside a transaction or script, one call visits at most
+    /// `pagesPerStep` pages, and calls `CommandContext.continueLater` if more remain.
     /// - Parameter prefix: narrows the scan. Most keys without this prefix are skipped, but `visit` may still receive
     ///   some.
     static func visitAll(prefix: Bytes = [], _ context: CommandContext, _ visit: ([Bytes]) throws -> Void) throws {
@@ -30,8 +30,8 @@ enum KeyWalk {
         context.continueLater(at: position)
     }
 
-    /// A quarter of the limit on read bytes. A step that reads values stops early when it has spent this allowance, so
-    /// that it does not reach the limit.
+    /// The bytes that one step may read: a quarter of `maximumReadBytes`. A step that reads values stops early when it
+    /// has spent this allowance, so that it does not reach `maximumReadBytes`.
     struct ReadAllowance {
         private let records: RecordSet
         private let readBytesLimit: Int

@@ -1,8 +1,8 @@
 import KVProtocols
 
 /// RANDOMKEY on a store that can only scan forwards. It treats the stored keys as a trie and follows random branches
-/// until the remaining keys fit in one page. All branches with at least a page of keys are equally likely, so the
-/// choice is not uniform in a large database.
+/// until the remaining keys fit in one page (the result of one scan). All branches with at least a page of keys are
+/// equally likely, so the choice is not uniform in a large database.
 struct RandomKey {
     private static let pageSize = 128
     private static let maximumScans = 1_024
@@ -70,8 +70,8 @@ struct RandomKey {
         return branches
     }
 
-    /// Returns a key after which a scan can continue to skip the branch of `key`. The result is a valid key, is at
-    /// least `key`, and sorts after almost all keys that share their first `depth + 1` bytes with `key`.
+    /// Returns a scan position that skips the child branch containing `key`. The result is a valid key, is at least
+    /// `key`, and sorts after almost all keys that share their first `depth + 1` bytes with `key`.
     private static func end(ofBranch key: Key, depth: Int) -> Key {
         guard key.bytes.count > depth else { return key }
         var bytes = Array(key.bytes[...depth])

@@ -43,8 +43,8 @@ enum ScanCommands {
         return options.reply(found, next: next, context)
     }
 
-    /// Returns up to COUNT keys, and the position at which the next SCAN call continues. If tombstones leave a page
-    /// short, further pages are read, so that one SCAN call can list a small database.
+    /// Returns up to COUNT keys, and the position at which the next SCAN call continues. If a scan of the store returns
+    /// too few keys because of tombstones, it scans further, so that one SCAN call can list a small database.
     private static func nextKeys(_ options: ScanOptions, _ allowance: KeyWalk.ReadAllowance, _ context: CommandContext)
         throws -> (keys: [Bytes], next: Bytes?)
     {
@@ -69,8 +69,8 @@ enum ScanCommands {
         return Array(try context.keyspace.storedKey(key, in: context.database).bytes.dropFirst(databasePrefix.count))
     }
 
-    /// The name of the key's type. A corrupt value returns `nil`, because an error would keep the iteration from ever
-    /// getting past that key.
+    /// The name of the key's type, or `nil` if the value is corrupt. Throwing an error instead would keep the iteration
+    /// from ever getting past that key.
     private static func typeName(of key: Bytes, _ context: CommandContext) throws -> String? {
         let stored = try context.keyspace.records.get(context.keyspace.storedKey(key, in: context.database))
         try context.budget.spend(Work.copying(stored?.bytes.count ?? 0))

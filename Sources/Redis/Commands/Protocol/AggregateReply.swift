@@ -20,7 +20,7 @@ struct AggregateReply {
     private var values: [Reply] = []
     private var encodedCount = 0
 
-    /// - Parameter count: exactly how many values will follow. A map entry or a pair counts as two values.
+    /// - Parameter count: exactly how many values the caller will append. A map entry or a pair counts as two values.
     init(_ kind: Kind, count: Int, _ context: CommandContext) throws {
         self.kind = kind
         budget = context.budget

@@ -9,8 +9,8 @@ extension Keyspace {
     /// most once an hour.
     private static let scriptTTL = scriptRetention + 3_600_000
 
-    /// Returns the text of a script, and notes whether its TTL needs renewal. The executor renews the TTL later,
-    /// because the current command may be unable to write.
+    /// Returns the text of a script, and adds `key` to `scriptsToRenew` if its TTL needs renewal. The executor renews
+    /// the TTL later, because the current command may be unable to write.
     func useScript(at key: Key) throws -> Bytes? {
         guard let stored = try records.get(key) else { return nil }
         if needsRenewal(stored) { scriptsToRenew.insert(key) }

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Runs the scans of one group commit, and charges their work to the request's budget. A page that contains only
-/// deleted keys is cached, so that it is read only once.
+/// Runs the scans of one group commit, and charges their work to the request's budget. A *page* here is the result of
+/// one scan, not a B-tree page. A page that contains only deleted keys is cached, so that it is read only once.
 struct BudgetedScanner {
     private struct Request: Hashable {
         let prefix: Bytes
@@ -9,7 +9,7 @@ struct BudgetedScanner {
         let limit: Int
     }
 
-    /// The end of each page that had no live key, which is the last key that the scan examined.
+    /// For each scan that found no live key, the last key that it examined.
     private var emptyPageEnds: [Request: Key] = [:]
 
     /// Scans one page, like `RecordSource.scan`. In the result, `reach` is the last key examined, or `nil` at the end

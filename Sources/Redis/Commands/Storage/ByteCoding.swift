@@ -63,8 +63,8 @@ package struct ByteReader {
         return Int(number)
     }
 
-    /// Reads the number of items that follow. Each item has at least one byte, so the number is checked against the
-    /// remaining input, and it is safe to allocate that many items.
+    /// Reads the number of items or bytes that follow. Unlike `count()`, it rejects a number that exceeds the remaining
+    /// input. Each item has at least one byte, so it is safe to allocate that many items.
     package mutating func length() throws -> Int {
         let number = try count()
         guard number <= remaining else { throw MalformedBytes() }

@@ -1,6 +1,6 @@
 /// The path from a root to a position in a leaf. It is valid until the tree changes.
 struct TreePath {
-    /// The branches from the root down, each with the index of the next node among its children.
+    /// The branches from the root down. Each `index` selects the child of `node` through which the path continues.
     var branches: [(node: TreeNode, index: Int)] = []
     var leaf: TreeNode
     var index = 0

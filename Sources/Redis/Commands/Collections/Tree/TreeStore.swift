@@ -1,11 +1,11 @@
 import KVProtocols
 
-/// Reads, writes and counts one collection's pages: the records under its tree ID.
+/// Reads, writes and counts the pages of one collection. A page is a record under the collection's tree ID.
 ///
-/// Each page is `Envelope.header(.page)`, a stamp, and then either a `TreeNode`, or the byte 0xFF and the bytes of a
-/// long field. A *field* is any key or value in the tree, not only a field of a Redis hash. The *stamp* is a random
-/// number that is also stored in the link to the page, so that a stale page is detected. Page numbers start at 1, and
-/// are not reused after a page is freed.
+/// Each page consists of `Envelope.header(.page)`, a stamp and a body. The body is either a `TreeNode`, or the byte
+/// 0xFF followed by the bytes of a long field. A *field* is any key or value in the tree, not only a field of a Redis
+/// hash. The *stamp* is a random number that is also stored in the link to the page, so that a stale page is detected.
+/// Page numbers start at 1, and are not reused after a page is freed.
 final class TreeStore {
     private static let header = Envelope.header(.page)
     /// The offset of a page's contents, after the header and the stamp.
@@ -108,7 +108,8 @@ final class TreeStore {
         return node
     }
 
-    /// Charges the budget for decoding a node. Each command decodes a page again, even if its record is in memory.
+    /// Charges the budget for decoding a node. Decoded nodes are not shared between commands, so this cost applies even
+    /// if the page's record is already in memory.
     func charge(decoded node: TreeNode) throws {
         try budget.spend(Work.edit + node.cellCount * Work.step / 4)
         try budget.holdForCommand(node.memoryBytes)
@@ -131,8 +132,8 @@ final class TreeStore {
         if node.isStored { try keyspace.records.put(key(of: node.page), nil) }
     }
 
-    /// Encodes a link to `child`, which is the part of a branch's cell after the key. The link has the current stamp,
-    /// so the child must be written in the current group commit.
+    /// Encodes a link to `child`. A link is the part of a branch's cell after the key. It has the current stamp, so the
+    /// child must be written in the current group commit.
     func link(to child: TreeNode) -> Bytes {
         var link = Bytes()
         link.reserveCapacity(24)

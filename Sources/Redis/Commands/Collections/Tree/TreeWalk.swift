@@ -19,8 +19,8 @@ struct TreeWalk {
 
     /// Calls `body` with a leaf, the index of a cell in it and the cell's rank, until `body` returns false.
     /// - Parameters:
-    ///   - range: ranks within the node.
-    ///   - base: the rank of the node's first item in the tree.
+    ///   - range: the ranks to visit, relative to the node's first item.
+    ///   - base: the rank that the node's first item has in the whole tree.
     /// - Returns: whether the walk reached the end of the range.
     @discardableResult
     mutating func visit(
