@@ -6,8 +6,9 @@ import KVProtocols
 /// A collection's *head* is the record under its Redis key. A large collection keeps the rest of its B-tree in further
 /// records, the *pages*.
 package enum StoredLinks {
-    /// Returns the tree ID of a collection that has pages, or `nil` for any other value. `value` may be only the first
-    /// bytes of the head, unless the Redis key was too long for the stored key and is therefore kept in the value.
+    /// Returns the tree ID of a collection that has pages, or `nil` for any other value.
+    /// - Parameter value: the head's value. Its first bytes are enough, unless the Redis key is too long for a record's
+    ///   key and is therefore kept in the value.
     package static func treeID(ofHead value: Bytes) -> UInt64? {
         guard Envelope.isPresent(in: value), let head = try? Entry(stored: RecordSet.Value(value)) else { return nil }
         return head.pageCount > 0 ? head.treeID : nil
@@ -39,9 +40,9 @@ package enum StoredLinks {
         return metadata.count > 16
     }
 
-    /// Returns a head's contribution to its tree's link checksum, or `nil` if the head is invalid. Each link adds a
-    /// hash, and the linked page subtracts it. The contributions of the head and all pages therefore add up to 0 if
-    /// every page matches the link in its parent.
+    /// Returns a head's contribution to its tree's link checksum, or `nil` if the head is invalid. The record that
+    /// contains a link adds the link's hash, and the page that it points to subtracts the same hash. The contributions
+    /// of the head and all pages therefore add up to 0 if every page matches the link in its parent.
     package static func linkChecksum(ofHead value: Bytes) -> UInt64? {
         guard let head = try? Entry(stored: RecordSet.Value(value)) else { return nil }
         var reader: ByteReader = ByteReader(head.payload)

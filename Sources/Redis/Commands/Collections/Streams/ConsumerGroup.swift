@@ -128,7 +128,7 @@ final class ConsumerGroup {
     /// Records that the consumer has tried to read or claim.
     /// - Parameter isActive: whether an entry became pending for the consumer.
     func recordAttempt(of consumer: Consumer, isActive: Bool, now: UInt64) throws {
-        // Skip the periodic update on a full disk, where it would fail a command that otherwise writes nothing.
+        // On a full disk, do not write only to update `seenAt`, because that write would make the command fail.
         let isSeenUpdateDue: Bool =
             now - min(consumer.seenAt, now) >= Self.seenUpdateIntervalMilliseconds
             && !tree.store.keyspace.isFullDiskMode

@@ -150,7 +150,8 @@ final class EntryStream {
         return metadata.lastAllocatedNumber
     }
 
-    /// Schedules the group's items for removal. Each `save` removes some of them, starting with the next call.
+    /// Schedules a destroyed group's consumers and pending entries for removal. Later calls of `save` remove them in
+    /// batches.
     func discardItems(ofGroup number: Int) {
         metadata.destroyedGroups.append(number)
         isChanged = true

@@ -31,8 +31,8 @@ struct GroupRead {
                 if let lastSeenID { try redeliverPendingEntries(after: lastSeenID, group, consumer) } else {
                     try deliverNewEntries(group, to: consumer)
                 }
-            // `context.ticket` is set only when a blocked client retries. Such a retry is recorded as an attempt only
-            // if it gets entries.
+            // `context.ticket` is set only when a blocked client retries. A retry that gets no entries does not update
+            // the consumer's times.
             if context.ticket == nil || !entries.isEmpty {
                 let isActive: Bool = lastSeenID == nil && !entries.isEmpty && options.needsAcknowledgement
                 try group.recordAttempt(of: consumer, isActive: isActive, now: context.now)

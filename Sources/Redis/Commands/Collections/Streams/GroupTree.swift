@@ -17,8 +17,8 @@ struct GroupTree {
     }
 
     static let groupPrefix: Bytes = [0]
-    /// The maximum number of items that one call of `sweep` removes. Each item may be stored in a separate record, and
-    /// any command that changes the stream may sweep, so these writes must fit its limit on written records.
+    /// The maximum number of items that one call of `sweep` removes. Removing an item may delete a separate record. Any
+    /// command that changes the stream may sweep, so these deletes must fit that command's limit on written records.
     private static let itemsPerSweep: Int = 1_000
 
     let tree: Tree

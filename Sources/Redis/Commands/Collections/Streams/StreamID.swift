@@ -53,7 +53,8 @@ extension StreamID {
         self.init(milliseconds: numbers[0], sequence: numbers.count == 2 ? numbers[1] : defaultSequence)
     }
 
-    /// Parses a range bound: an ID, `-`, `+`, or `(` and an ID for an exclusive bound.
+    /// Parses a range bound: an ID, `-` (the lowest ID), `+` (the highest ID), or an ID prefixed with `(`, which is
+    /// exclusive.
     init(bound argument: Bytes, isUpper: Bool) throws {
         switch argument.first {
         case UInt8(ascii: "-") where argument.count == 1: self = .min

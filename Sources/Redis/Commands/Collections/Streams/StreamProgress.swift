@@ -12,7 +12,8 @@ struct StreamProgress {
         firstID = stream.count == 0 ? .min : try stream.id(at: 0)
     }
 
-    /// The `entries-read` of a group that has just read the entry `id`.
+    /// Returns the `entries-read` of a group that has just read the entry `id`.
+    /// - Parameter previous: the group's `entries-read` before it read that entry; `nil` if unknown.
     func entriesRead(after id: StreamID, previous: Int64?) -> Int64? {
         if let previous, !hasGaps(from: id) { return previous &+ 1 }
         return metadata.entriesAdded == 0 ? previous : entriesAdded(through: id)

@@ -5,11 +5,11 @@ struct StreamTrim {
         case minimumID(StreamID)
     }
 
-    /// The size of the blocks that approximate trimming removes. It matches the size of Redis's nodes, so that trimming
-    /// retains about as many entries as in Redis.
+    /// The size of the blocks that approximate trimming removes. It matches the size of the blocks in which Redis
+    /// stores a stream, so that trimming retains about as many entries as in Redis.
     private static let blockSize = (entries: 100, bytes: 4_096)
-    /// The most that one approximate trim removes, so that it stays within the command limits however many entries are
-    /// in excess.
+    /// Limits how much one approximate trim removes, so that even a stream far over its threshold is trimmed within the
+    /// command limits.
     private static let approximateLimit = (entries: 10_000, bytes: 2 << 20)
 
     private var threshold: Threshold?

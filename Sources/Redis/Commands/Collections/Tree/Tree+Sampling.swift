@@ -22,7 +22,7 @@ extension Tree {
     }
 
     /// Returns random items for HRANDFIELD, SRANDMEMBER or ZRANDMEMBER. If `requestedCount` is positive, it returns at
-    /// most that many distinct items. If it is negative, it returns exactly that many, and they may repeat.
+    /// most that many distinct items. If it is negative, it returns exactly `-requestedCount` items, which may repeat.
     /// - Throws: `CommandAbort` if the reply would exceed `CommandLimits.replyBytes`.
     func randomItems(_ requestedCount: Int64, _ parts: Parts = .both) throws -> [TreeItem] {
         guard count > 0 else { return [] }

@@ -12,8 +12,8 @@ struct TreeItem: Hashable {
 /// A keyed tree is ordered bytewise by unique keys. A list has empty keys and is accessed only by rank.
 ///
 /// An operation on one item reads O(log n) pages. Any operation throws `CommandError.corrupt` for a missing or invalid
-/// page. Callers check the length of new elements with `Keyspace.checkLength`; a key may exceed that limit by a few
-/// bytes, such as a score.
+/// page. Callers check the length of new elements with `Keyspace.checkLength`. A key may exceed that limit by a few
+/// bytes, for example to hold a score in addition to the element.
 struct Tree {
     /// The parts of items to read. An omitted part is returned empty, which avoids reading the separate record of a
     /// long key or value.

@@ -1,6 +1,6 @@
 /// A list, hash, set, sorted set or stream that a command has opened. It consists of one or more B-trees. Their roots
 /// are in the `Entry` of the Redis key, which is called the *head*. All other nodes are separate records, called
-/// *pages*.
+/// *pages*. The pages of all the collection's trees are stored under one *tree ID*.
 ///
 /// Open the collection, use `tree()`, and call `save()` once after the last change. Pages are decoded once and encoded
 /// once, however many elements change. A command that changes a key must open it only once.
@@ -14,8 +14,8 @@ final class TreeCollection {
     private(set) var roots: [TreeNode] = []
     private var entry: Entry
     private let database: Int
-    /// The IDs of trees that `removeAll` discarded. `save` schedules the tasks that reclaim their pages. The tree of
-    /// the stored entry is not listed, because replacing that entry already reclaims its pages.
+    /// The tree IDs that `removeAll` discarded. `save` schedules the tasks that reclaim their pages. The stored entry's
+    /// tree ID is not listed, because replacing that entry already reclaims its pages.
     private var discardedTreeIDs: [UInt64] = []
 
     /// Opens an existing collection. Returns `nil` if the key does not exist.
@@ -100,7 +100,8 @@ final class TreeCollection {
         notify(count > 0 ? event : nil)
     }
 
-    /// Emits the keyspace event of a saved change, followed by `del` if the change removed the key.
+    /// Emits the keyspace event of a saved change, unless `event` is `nil`. Then emits `del` if the change removed the
+    /// key.
     func notify(_ event: String?) {
         if let event { store.keyspace.notify(EventClasses(of: entry.type), event, store.redisKey, in: database) }
         if count == 0, entry.type != .stream { store.keyspace.notify(.generic, "del", store.redisKey, in: database) }

@@ -72,8 +72,8 @@ final class TreeNode {
                     itemCount += link.count
                 }
                 guard reader.isValid, itemCount < Self.maximumItemCount else { throw MalformedBytes() }
-                // Reserve capacity based on the first cell's size, because cells tend to be alike. Unused capacity
-                // would add up, because a long iteration keeps the offsets of every page in memory.
+                // Reserve capacity based on the first cell's size, because cells tend to be alike. Reserving much more
+                // would waste memory, because a long iteration keeps the offsets of every page.
                 if offsets.count == 1 {
                     offsets.reserveCapacity(min(buffer.count / (reader.offset - start - 1), 1_024) + 8)
                 }
