@@ -13,9 +13,9 @@ struct PeerReader {
     var context: PeerContext?
     private var lastKey = Key(unchecked: [])
     private var lastVersion = Version.zero
-    /// The number of bytes that keys may still copy from the prefixes of earlier keys. This limit bounds the memory for
-    /// a frame, because a few bytes can encode a long key. Senders stay within it, because they count each key's full
-    /// length when they fill a frame.
+    /// The number of bytes that the rest of the frame's keys may still copy from the prefix of the key before them. A
+    /// few bytes can encode a long key, so this limit bounds the memory of a decoded frame. Senders stay within it,
+    /// because they count each key's full length when they fill a frame.
     private var sharedBytesLeft = PeerCodec.maximumFrameLength
 
     init(_ bytes: UnsafeRawBufferPointer) {
@@ -59,7 +59,7 @@ struct PeerReader {
         [UInt8](try take(length))
     }
 
-    /// Reads a varint: see `PeerWriter`.
+    /// Reads a varint: seven bits per byte, lowest first. The eighth bit is set if more bytes follow.
     @inline(__always)
     private mutating func varint() throws(PeerCodecError) -> UInt64 {
         let first = try number(UInt8.self)
@@ -194,7 +194,7 @@ struct PeerReader {
     }
 
     /// Reads a membership and its quorum sizes, one byte each: the write and read quorums of the members, then those of
-    /// the previous members. A missing quorum is encoded as 0.
+    /// the previous members. A `nil` quorum is encoded as two zeros.
     mutating func membershipWithQuorums() throws(PeerCodecError) -> Membership {
         var membership = try membership()
         membership.quorum = try quorum()
@@ -235,7 +235,7 @@ extension UnsafeRawBufferPointer {
         var invalidBits: UInt64 = 0
         while count - offset >= 8 {
             let word = loadUnaligned(fromByteOffset: offset, as: UInt64.self)
-            // A byte's high bit is set in `word` if the byte is above 127, and in the difference if it is 0.
+            // A byte above 127 has its high bit set in `word`. A zero byte has it set after the subtraction.
             invalidBits |= (word | (word &- 0x0101_0101_0101_0101)) & 0x8080_8080_8080_8080
             offset += 8
         }

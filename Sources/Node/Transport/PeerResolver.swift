@@ -20,7 +20,7 @@ final class PeerResolver: @unchecked Sendable {
 
     /// The maximum number of concurrent lookups. Further ones wait.
     private static let maximumThreads = 64
-    /// How long a result is cached, because several peers may have the same host name.
+    /// How long a result is cached. The cache lets peers with the same host name share one lookup.
     private static let cacheLifetime = TimeAmount.milliseconds(500)
 
     private let loop: any EventLoop
@@ -78,7 +78,7 @@ final class PeerResolver: @unchecked Sendable {
         onLookupFinished(host)
     }
 
-    /// Ignores all later results.
+    /// Drops the queued lookups, and ignores the results of the running ones.
     func close() {
         isOpen.locked { $0 = false }
         queuedHosts = []

@@ -2,21 +2,21 @@ internal import KVPeers
 internal import KVProtocols
 internal import KVReplication
 
-/// The layout of messages between partition state machines: tag u8, partition u16, epoch u64, ballot (u64, u32), purge
-/// epoch u64, then the fields of the case. With `PeerTag.sameHeaderFlag` in the tag, the fields from partition to purge
-/// epoch are omitted, and equal those of the previous state machine message in the frame. Counts are u32; an optional
-/// is a flag byte, followed by its content if there is any.
+/// The layout of replication messages, which partition state machines exchange: tag u8, partition u16, epoch u64,
+/// ballot (u64, u32), purge epoch u64, then the fields of the `Message` case. With `PeerTag.sameHeaderFlag` in the tag,
+/// the fields from partition to purge epoch are omitted, and equal those of the previous replication message in the
+/// frame. Counts are u32; an optional is a flag byte, followed by its content if there is any.
 ///
 /// Keys and versions are encoded as a delta from the previous key or version in the frame. A varint has seven bits per
 /// byte, lowest first.
 ///
 ///     key      varint: the number of bytes shared with the previous key; varint: the number of remaining bytes, which
 ///              follow. Both are 0 for no key.
-///     version  `PeerVersionTag`; the ballot, unless it is unchanged; varint: the sequence, or its distance from the
-///              previous one in zigzag encoding (doubled, minus one if the sequence is lower). For the first version,
-///              the previous one is the header's ballot with sequence 0.
-///     record   `PeerRecordFlag`; checksum u32; version; expiry u64, if any; varint: the value's length, unless it is a
-///              tombstone
+///     version  `PeerVersionTag`; then either the ballot and the sequence (varint) or, if the ballot is unchanged,
+///              the difference d from the previous sequence (zigzag varint: 2d, or -2d - 1 if d is negative). Each
+///              header that is not omitted resets the previous version to the header's ballot with sequence 0.
+///     record   `PeerRecordFlag`; checksum u32; version; expiry u64, if any; then, unless it is a tombstone, the
+///              value's length (varint) and the value
 extension PeerSink {
     @inline(__always)
     mutating func put(_ message: PeerMessage) {
@@ -222,7 +222,8 @@ extension PeerSink {
         }
     }
 
-    /// Writes a membership, followed by its quorum sizes if it has any. A message with quorum sizes has a separate tag.
+    /// Writes a membership, followed by its quorum sizes if it has any (`isSized`). Only the message's tag, such as
+    /// `prepareWithQuorums` instead of `prepare`, tells the reader whether the sizes follow.
     mutating func put(_ membership: Membership) {
         put(membership.epoch)
         put(membership.members)

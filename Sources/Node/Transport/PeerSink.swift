@@ -1,9 +1,9 @@
 internal import KVProtocols
 internal import KVReplication
 
-/// A destination for encoded fields. The message layout is defined once, in extensions of this protocol, and runs in
-/// two passes: `PeerSizer` counts the bytes, and `PeerWriter` writes them. Both passes are specialized, so that neither
-/// costs a call per field.
+/// A destination for encoded fields. The methods that encode each message are written once, in extensions of this
+/// protocol, and run twice: with a `PeerSizer` to count the bytes, and with a `PeerWriter` to write them. The compiler
+/// specializes them for both types, which avoids a call per field.
 protocol PeerSink {
     /// Writes the beginning of a replication message: its tag, partition and header.
     mutating func putHeader(_ tag: PeerTag, _ context: PeerContext)
@@ -17,7 +17,7 @@ protocol PeerSink {
 
 /// The partition and the header of a replication message.
 struct PeerContext: Hashable {
-    /// The length in a frame, in bytes.
+    /// The encoded length of the partition and the header, in bytes.
     static let length = 30
 
     let partition: PartitionID
@@ -44,7 +44,7 @@ struct PeerSizer: PeerSink {
     @inline(__always)
     mutating func put(_ version: Version?) { count += version == nil ? 1 : 23 }
 
-    /// Counts the tag, checksum, version, expiry and length.
+    /// Counts the flags, checksum, version, expiry and value length, each at its maximum size.
     @inline(__always)
     mutating func put(_ header: RecordHeader) { count += 1 + 4 + 23 + 8 + 5 }
 }

@@ -6,7 +6,8 @@ enum MemoryUsageCommand {
     static let all = [Command("memory", -2, keys: .range(first: 2, last: 2), usage)]
 
     private static let defaultSampleCount = 5
-    /// The overhead of each page: its header and random stamp, the link in its parent, and the page number in its key.
+    /// The overhead of each page: its header, the random stamp that its parent also holds to validate it, the link in
+    /// that parent, and the page number in the page's key.
     private static let pageOverheadBytes = 36
 
     private static func usage(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {

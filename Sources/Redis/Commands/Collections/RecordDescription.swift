@@ -21,7 +21,8 @@ package struct RecordDescription: Hashable, Sendable {
     /// Whether the records are inconsistent with each other, for example because the collection changed between reads.
     package private(set) var isInconsistent = false
 
-    /// Describes a record. Returns `nil` for a plain string, and for a record that does not belong to a Redis database.
+    /// Describes a record. Returns `nil` for a string that is stored without an `Envelope`, and for a record that does
+    /// not belong to a Redis database.
     /// - Parameters:
     ///   - value: the record's value. A prefix of the value is enough for the summary.
     ///   - pages: the records that earlier descriptions requested in `nextPageKey`, with `nil` for records that do not
@@ -52,7 +53,8 @@ package struct RecordDescription: Hashable, Sendable {
         for limit in 1..<Self.maximumElements where !readElements(limit, of: head, layout, pages) { break }
     }
 
-    /// Reads up to `limit` elements into `elements`. Returns whether `pages` had all the records that were needed.
+    /// Reads up to `limit` elements into `elements`, and returns whether that succeeded. If a page is missing from
+    /// `pages` or is invalid, it leaves `elements` unchanged, and sets `nextPageKey` and `isInconsistent` instead.
     private mutating func readElements(_ limit: Int, of head: Entry, _ layout: KeyLayout, _ pages: [Key: Bytes?])
         -> Bool
     {

@@ -59,7 +59,8 @@ enum SortCommands {
             return .count(values.count)
         }
 
-        /// Reads the elements at the ranks that `ranks` selects, in the order in which the collection stores them.
+        /// Reads elements in the order in which the collection stores them, which is score order for a sorted set.
+        /// - Parameter ranks: given the collection's size, returns the ranks to read.
         private func elements(_ context: CommandContext, at ranks: (_ count: Int) -> Range<Int>) throws -> [Bytes] {
             guard let entry = try context.get(key) else { return [] }
             switch entry.type {

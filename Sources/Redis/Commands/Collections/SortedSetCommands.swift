@@ -112,7 +112,7 @@ enum SortedSetCommands {
         // Redis ignores the options if the key is missing.
         guard set.count > 0 else { return cursorOnlyOptions.reply([], next: nil, context) }
         let (elements, next) = try set.scan(ScanOptions(arguments[2...], key: arguments[1], context))
-        // Redis returns a small sorted set in order, and its scores as strings even in RESP3.
+        // Like Redis, return a small sorted set in score order, and return scores as strings even in RESP3.
         let items = try elements.sorted(within: context.budget).flatMap {
             [Reply.bulk($0.member), .bulk(Bytes(double: $0.score))]
         }

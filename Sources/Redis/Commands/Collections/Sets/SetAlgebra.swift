@@ -47,7 +47,8 @@ enum SetAlgebra {
         let sets = try open(keys, context)
         guard let first = sets.first, !keys.dropFirst().contains(keys[keys.startIndex]) else { return [] }
         let members = try first.members()
-        // Iterate over the smaller of the two sets, so that the total work is bounded by the sum of all sizes.
+        // Iterate over `set` or `members`, whichever is smaller, so that the total work is bounded by the sum of all
+        // sizes.
         var isExcluded = [Bool](repeating: false, count: members.count)
         for set in sets.dropFirst() {
             if set.count <= members.count {

@@ -23,8 +23,8 @@ enum SortPattern {
     var readsKeys: Bool { if case .key = self { true } else { false } }
 }
 
-/// Resolves the patterns of one SORT command, and limits the total bytes that it looks up. The general limit on bytes
-/// read does not bound these lookups, because a list may repeat an element.
+/// Resolves the patterns of one SORT command, and limits the total bytes that it looks up. The request's limit on bytes
+/// read does not bound these lookups, because a list may repeat an element, so that one record is looked up many times.
 struct SortLookup {
     private let context: CommandContext
     private var lookedUpBytes = 0

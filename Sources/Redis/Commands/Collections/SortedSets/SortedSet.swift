@@ -111,7 +111,8 @@ final class SortedSet {
         return true
     }
 
-    /// Removes the elements at `ranks` in the given order. The ranks must be within `0..<count`.
+    /// Removes the elements at `ranks`, which are positions in member order or score order, as `order` selects. The
+    /// ranks must be within `0..<count`.
     func remove(_ ranks: Range<Int>, by order: Order) throws {
         guard !ranks.isEmpty else { return }
         isChanged = true

@@ -23,8 +23,8 @@ enum SortedSetAlgebra {
         case min
         case max
 
-        /// Adds `score` to the aggregate. Opposite infinities sum to zero, and MIN and MAX ignore a `score` that is
-        /// NaN.
+        /// Combines the result so far, `total`, with `score`. Opposite infinities sum to zero, and MIN and MAX ignore a
+        /// `score` that is NaN.
         func combine(_ total: Double, _ score: Double) -> Double {
             switch self {
             case .sum: (total + score).isNaN ? 0 : total + score
@@ -122,7 +122,8 @@ enum SortedSetAlgebra {
                 default: throw CommandError.syntax
                 }
             }
-            // Sort by size, because Redis adds the scores in that order, which affects rounding and sums of infinities.
+            // Redis combines scores from the smallest input to the largest. The order affects rounding and sums of
+            // infinities.
             if operation != .difference { inputs.sort { $0.count < $1.count } }
         }
 
@@ -179,7 +180,8 @@ enum SortedSetAlgebra {
                 return true
             }
             var excluded: Set<Bytes> = []
-            // Iterate over the smaller of the two sets, so that the total work is bounded by the sum of all sizes.
+            // Iterate over `input` or `elements`, whichever is smaller, so that the total work is bounded by the sum of
+            // all sizes.
             for input in inputs[1...] {
                 guard input.count <= elements.count else {
                     for element in elements {
