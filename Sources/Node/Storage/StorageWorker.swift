@@ -44,7 +44,7 @@ extension StorageWorker {
 enum WorkerDriver: Sendable {
     /// Each worker has its own operating system thread.
     case threads
-    /// The storage's creator runs the steps, on the thread that uses the storage. Nothing happens between the creator's
-    /// calls.
+    /// The code that created the storage runs the steps, on the thread that uses the storage. The workers make no
+    /// progress between those calls.
     case caller
 }

@@ -2,8 +2,8 @@ internal import KVProtocols
 internal import KVReplication
 
 extension PeerSink {
-    /// Writes the history's `floor`, its `lastVersions`, and then the key, record and transaction of each change. A
-    /// `nil` history is written as an absent `floor`.
+    /// Writes the history's `floor`, its `lastVersions`, and then the key, record and transaction of each change. If
+    /// `history` is `nil`, writes only the marker for a missing optional version, in place of `floor`.
     mutating func put(history: ChangeHistory?) {
         put(history?.floor)
         guard let history else { return }

@@ -1,9 +1,10 @@
 internal import KVPeers
 internal import KVProtocols
 
-/// Encodes a `JournalMessage`, by which nodes detect a rolled-back data directory. The tag is followed by nothing
+/// Encodes the `JournalMessage`s with which nodes detect a rolled-back data directory. The tag is followed by nothing
 /// (`query`), a `JournalMark` (`reached`), or a flag and an optional mark (`lastKnownMark`). A mark is a durable
-/// position in a node's journal. It is encoded as the node as u32, then incarnation, boot, nonce and position as u64.
+/// position in a node's journal. Its layout is: node ID u32, incarnation u64, boot counter u64, nonce u64, position
+/// u64.
 extension PeerSink {
     mutating func put(journal message: JournalMessage) {
         switch message {

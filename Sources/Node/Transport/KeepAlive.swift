@@ -4,8 +4,8 @@ internal import NIOCore
 ///
 /// In a large cluster most connections carry no messages, and their pings dominate an idle node's CPU time. On such an
 /// *idle* connection, the dialing side pings just often enough to prevent a timeout, and the accepting side pings only
-/// rarely. A node still detects a failed peer within `timeout`, because the peer's pings stop on the connection that
-/// the peer dialed.
+/// rarely. A node still detects a failed peer within `timeout`, because two nodes dial each other: on the connection
+/// that the peer dialed, the peer is the side that pings often.
 struct KeepAlive {
     /// What to do after a tick. `idlePing` announces that the accepting side will ping rarely from now on. `largePings`
     /// sends pings that together exceed a jumbo frame, to detect a wrong MTU.
@@ -57,8 +57,8 @@ struct KeepAlive {
     /// Returns the action to take now.
     /// - Parameters:
     ///   - mayIdle: whether all nodes support idle pings.
-    ///   - isIdleRound: whether all idle connections ping in this tick, which happens once per
-    ///     `idleDialerPingInterval`. Pings cost less CPU time when they are sent together.
+    ///   - isIdleRound: whether this is the tick in which the node pings on all idle connections that it dialed. There
+    ///     is one such tick per `idleDialerPingInterval`, because pings cost less CPU time when they are sent together.
     mutating func tick(now: NIODeadline, _ intervals: Intervals, mayIdle: Bool, isIdleRound: Bool) -> Action {
         if hasReceived { receivedAt = now }
         if hasSent { sentAt = now }

@@ -25,8 +25,8 @@ struct LargeMessageQueue: Sendable {
             || recentlySent.contains { $0.identity == identity }
     }
 
-    /// Whether the message refers to a transaction record that is waiting or in transit in this queue, and so must not
-    /// overtake that record.
+    /// Whether `message` is an `apply` that refers to a transaction record that is waiting or in transit in this queue.
+    /// Such a message must not overtake that record.
     func holdsPrerequisite(of message: PeerMessage) -> Bool {
         guard !isEmpty, case .machine(let partition, let header, .apply(let sequences, _)) = message else {
             return false

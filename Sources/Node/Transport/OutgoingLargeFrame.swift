@@ -42,10 +42,11 @@ struct PeerPiece {
     }
 }
 
-/// A large frame that is sent in parts.
+/// A large frame that is sent in *parts*: consecutive ranges of its bytes. Each part is wrapped in a `PeerPiece`,
+/// unless the frame is uninterruptible.
 struct OutgoingLargeFrame {
-    /// Whether the frame must be sent without interruption, because pieces are not supported before cluster level 6.
-    /// All other messages then wait until the frame has been sent.
+    /// Whether the parts are written as one ordinary frame instead of as pieces, which require cluster level 6. All
+    /// other messages then wait until the frame has been sent.
     let isUninterruptible: Bool
     private let totalBytes: Int
     private var unsentBytes: ByteBuffer

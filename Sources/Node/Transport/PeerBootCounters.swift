@@ -1,8 +1,9 @@
 /// Decides which of a peer's processes may connect, based on its boot counter: the number of times that the peer's data
 /// directory has been opened.
 ///
-/// Any process that runs on a copy of the peer's data directory can connect with a higher counter. Therefore only the
-/// cluster map, and the process that responds at the peer's address, raise the counter permanently.
+/// Any process that runs on a copy of the peer's data directory can connect with a higher counter. An inbound
+/// connection therefore raises `highest` only until this node next completes a handshake by dialing the peer. Only the
+/// cluster map, and the process that responds at the peer's address, raise `confirmed`.
 struct PeerBootCounters {
     enum RejectionReason {
         case rolledBack
@@ -23,8 +24,8 @@ struct PeerBootCounters {
     /// Returns why an inbound connection with this boot counter must be rejected; `nil` if it may be accepted.
     /// - Parameters:
     ///   - outboundBoot: the boot counter on this node's established outbound connection to the peer's address, if any.
-    ///   - isOtherProcess: whether the two connections lead to different processes. A process on a copy of the data
-    ///     directory can have the same counter.
+    ///   - isOtherProcess: whether the inbound and the outbound connection lead to different processes. The counters do
+    ///     not always show this, because a process on a copy of the data directory can have the same counter.
     func rejectionReason(forInbound boot: UInt64, outboundBoot: UInt64?, isOtherProcess: Bool) -> RejectionReason? {
         guard boot >= highest else { return .rolledBack }
         guard let outboundBoot else { return nil }

@@ -18,7 +18,8 @@ public enum PeerCodecError: Error, Hashable, Sendable, CustomStringConvertible {
     case key(KeyError)
     /// This many bytes follow the last field.
     case trailingBytes(Int)
-    /// The peer uses an unsupported version of the protocol. The protocol version is the peer's cluster level.
+    /// The peer's handshake has a cluster level that this release does not support. The cluster level serves as the
+    /// protocol version.
     case protocolVersion(UInt16)
 
     public var description: String {

@@ -28,7 +28,8 @@ extension PeerConnection {
         var isInsideFrame: Bool { largeFrame?.isUninterruptible == true }
     }
 
-    /// The maximum number of parts of a large message in the channel, because small messages must wait behind them.
+    /// The maximum number of a large message's parts that may wait in the channel. It is low because small messages
+    /// must wait behind those parts.
     private static let maximumUnsentParts = 2
     /// The maximum number of frames and parts written before other work on the event loop gets its turn.
     private static let partsPerTurn = 16

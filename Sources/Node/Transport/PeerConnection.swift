@@ -9,7 +9,8 @@ final class PeerConnection: ChannelInboundHandler {
     typealias OutboundOut = ByteBuffer
 
     enum Role: Equatable {
-        /// This node dialed the connection: it sends messages, and the other side only pings.
+        /// This node dialed the connection. After the handshake, this node sends messages, and the other side only
+        /// pings.
         case dialled(NodeID)
         case accepted
     }
@@ -71,8 +72,8 @@ final class PeerConnection: ChannelInboundHandler {
             deliverReceivedMessages()
             hub.handleMalformedInput(self, error)
         }
-        // A partly received frame already counts as activity for `KeepAlive`, because on a slow network a single frame
-        // can take seconds.
+        // A partly received frame other than a ping already keeps the connection from becoming idle, because on a slow
+        // network a single frame can take seconds.
         if role == .accepted, let kind = inputBuffer.getInteger(at: inputBuffer.readerIndex + 4, as: UInt8.self),
             kind != PeerFrameKind.ping.rawValue
         {

@@ -28,7 +28,8 @@ struct PeerHello: Hashable {
     /// The node that the sender expects at the other end.
     var expectedPeer: NodeID
     /// A number that increases with each connection that a process dials, so that the older of two connections has the
-    /// lower number. The upper 32 bits are a random ID of the process. In a `welcome`, the lower 32 bits are zero.
+    /// lower number. The upper 32 bits are a random ID of the sending process (not its operating system PID). A
+    /// `welcome` carries only that ID, and its lower 32 bits are zero.
     var generation: UInt64
     /// The cluster level in the sender's cluster map.
     var level = ClusterLevel.oldest
@@ -36,7 +37,7 @@ struct PeerHello: Hashable {
     /// The first `generation` of a new process.
     static func firstGeneration() -> UInt64 { UInt64.random(in: 1..<1 << 31) << 32 }
 
-    /// The part of a `generation` that identifies the process.
+    /// The part of a `generation` that identifies the process: a random ID, not the operating system's PID.
     static func processID(of generation: UInt64) -> UInt64 { generation & ~0xFFFF_FFFF }
 
     func frame(_ kind: PeerFrameKind, allocator: ByteBufferAllocator) -> ByteBuffer {

@@ -107,8 +107,8 @@ extension PeerHub {
         if isIdleRound { nextIdlePingsAt = now + intervals.idleDialerPingInterval }
         for connection in Array(connections.values) {
             guard !connection.isClosed else {
-                // The connection was closed, but the peer is not reading the final message. Stop waiting for its
-                // delivery.
+                // The connection was closed, but its channel is still open because the peer is not reading the
+                // rejection reason. Stop waiting for that frame to be sent.
                 connection.channel.close(promise: nil)
                 continue
             }
@@ -134,7 +134,8 @@ extension PeerHub {
         logger.debug(
             "peer connection timed out", metadata: ["kv.peer_id": "\(connection.node.map(\.description) ?? "unknown")"])
         connection.close()
-        // An idle connection in the other direction is probably dead too, and would take much longer to time out.
+        // If the outgoing connection to the same peer is idle, it is probably dead too, but would take much longer to
+        // time out.
         if let outgoing = connection.node.flatMap({ links[$0]?.outgoing }), outgoing.keepAlive.isIdle {
             outgoing.close()
         }

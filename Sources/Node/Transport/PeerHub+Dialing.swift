@@ -53,9 +53,9 @@ extension PeerHub {
         }
     }
 
-    /// Returns the address to try instead of a DNS result: where this node last reached the peer, or where the peer
-    /// last connected from. The caller replaces the port, because a peer connects from a random port, but listens on
-    /// the port in the cluster map.
+    /// Returns at most one address to try instead of a DNS result: where this node last reached the peer, or where the
+    /// peer last connected from. If their IP addresses differ, the choice alternates as dials fail. `connect` replaces
+    /// the port, because a peer connects from a random port, but listens on the port in the cluster map.
     private func lastKnownAddresses(_ link: PeerLink) -> [SocketAddress] {
         guard let lastReached = link.lastReachedAddress else { return link.lastInboundAddress.map { [$0] } ?? [] }
         guard let lastSeen = link.lastInboundAddress, lastSeen.ipAddress != lastReached.ipAddress else {

@@ -34,8 +34,8 @@ extension PeerHub {
         link.isFailureLogged = true
         var metadata = metadata(link)
         metadata["kv.error"] = "\(failure.cause)"
-        // The address has worked before and the machine responds, so the process has exited. The controller reports the
-        // node as down, so a notice is enough here.
+        // The address has worked before, and the machine now refuses the connection, so the peer's process has exited.
+        // The controller reports the node as down, so the log level `notice` is enough here.
         if link.lastReachedAddress != nil,
             failure.cause == failureDescription(for: IOError(errnoCode: ECONNREFUSED, reason: "connect"))
         {

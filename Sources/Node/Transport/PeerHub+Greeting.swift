@@ -31,15 +31,17 @@ extension PeerHub {
             level: level)
         connection.sendFrame(response.frame(.welcome, allocator: connection.channel.allocator))
         reportStateChange(link)
-        // A restarted peer waits only briefly for this node to send back its `JournalMark`, so dial now instead of
-        // waiting for the next redial.
+        // A restarted peer waits only briefly to learn which `JournalMark` it last announced to this node. Sending the
+        // mark needs an outgoing connection, so dial now instead of waiting for the next redial.
         if replaced == nil { dial(link) }
     }
 
     /// If a peer is rejected for its boot counter, sends the peer the last journal position (`JournalMark`) that the
-    /// peer announced to this node, so that the peer can detect a rollback of its data directory. A peer with a higher
-    /// boot counter gets the mark too, because this node's connection to the peer's previous process may stay open for
-    /// longer than the new process waits for marks.
+    /// peer announced to this node, so that the peer can detect a rollback of its data directory.
+    ///
+    /// The mark is sent even if the counter is higher than expected, as after an ordinary restart. Such a process is
+    /// rejected while this node's connection to the previous process is still open, which may be longer than the new
+    /// process waits for marks.
     private func sendMarkIfBootRejected(_ hello: PeerHello, on connection: PeerConnection) {
         guard hello.level >= ClusterLevel.rollbackDetection, let link = links[hello.identity.node],
             let mark = link.mark,

@@ -130,8 +130,9 @@ final class PeerHub: @unchecked Sendable {
         reportStateChange(link)
     }
 
-    /// Closes the link's connections to or from other processes of the peer. A link must not combine connections of two
-    /// processes, even if both still seem open.
+    /// Closes the link's connections to or from a process that is not the peer's current one. These are connections
+    /// whose boot counter is not the highest seen, and an inbound connection from a process other than the one at the
+    /// peer's address. A link must not combine connections of two processes, even if both still seem open.
     func closeStaleConnections(of link: PeerLink) {
         let boot: UInt64 = link.bootCounters.highest
         if let outgoing = link.outgoing, outgoing.isEstablished, outgoing.boot != boot { outgoing.close() }
@@ -183,7 +184,7 @@ final class PeerHub: @unchecked Sendable {
         }
     }
 
-    /// Counts the messages of a received frame.
+    /// Counts the messages decoded from a large frame. Its pieces and bytes were counted when they arrived.
     func countTraffic(messages: Int, corrupt: Int) {
         linkState.updateCounters { counters in
             counters.messagesIn += UInt64(messages)

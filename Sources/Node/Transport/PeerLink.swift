@@ -13,7 +13,7 @@ final class PeerLink {
     /// Whether the link was last reported as up.
     var isReportedUp = false
     var bootCounters: PeerBootCounters
-    /// The peer's last announced journal mark: see `PeerLinks.remember`.
+    /// The last durable journal position that the peer announced: see `PeerLinks.remember`.
     var mark: JournalMark?
     /// The `PeerHello.generation` of the current dial. Connections that result from older dials are closed.
     var dialGeneration: UInt64?
@@ -27,7 +27,8 @@ final class PeerLink {
     var lastReachedAddress: SocketAddress?
     /// The address from which the peer last connected. It is a second fallback.
     var lastInboundAddress: SocketAddress?
-    /// The number of failed dials since the last successful one.
+    /// The number of dials that failed or whose connection closed early. It is reset when an outgoing connection closes
+    /// after being established for at least `PeerNetworkSettings.readTimeout`.
     var failedDialCount = 0
     /// Why the last dial failed.
     var dialFailure: String?

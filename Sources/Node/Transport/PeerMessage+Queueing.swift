@@ -5,7 +5,7 @@ internal import KVReplication
 /// Identifies a replication message without comparing the data that it carries. A resent message has the same identity.
 struct MessageIdentity: Hashable, Sendable {
     enum Subject: Hashable, Sendable {
-        /// `predecessor` follows a promise, and describes the previous leader and its change log.
+        /// A `predecessor` message is sent after a promise, and describes the previous leader and its change log.
         case promise, predecessor
         /// A transaction record.
         case register(sequence: UInt64)
@@ -39,7 +39,8 @@ extension PeerMessage {
     /// A group of messages that keep their order, unless they are large or urgent.
     enum Flow: Hashable, Sendable {
         case partition(PartitionID)
-        /// All messages except replication messages: requests, their responses, notices and journal marks.
+        /// All messages except replication messages: requests (including those that have no response), responses and
+        /// journal marks.
         case requests
     }
 
@@ -70,8 +71,8 @@ extension PeerMessage {
         }
     }
 
-    /// Whether the message must not overtake other requests or responses. This applies to a `.replica` reply, which may
-    /// serve as confirmation that the earlier messages have arrived.
+    /// Whether the message must not overtake earlier messages that wait in the `LargeMessageQueue`. This applies to a
+    /// `.replica` reply, which the recipient may take as confirmation that the earlier messages have arrived.
     var mustNotOvertake: Bool { if case .reply(_, .replica) = self { true } else { false } }
 
     /// The identity by which duplicates are detected; `nil` for messages whose duplicates are cheap.

@@ -9,8 +9,8 @@ public import NIOCore
 ///
 /// Every node dials every peer, and sends messages only over the connections that it dialed. On accepted connections it
 /// only receives. Everything runs on one event loop of the group. `onEvent` is also called on that loop, in order, and
-/// must not block. Messages may be lost whenever a link breaks; those that arrive are in order per link and never
-/// duplicated.
+/// must not block. Messages may be lost whenever a link breaks, but are never duplicated. On a busy link, a message may
+/// overtake earlier ones: see `PeerOutbox`.
 ///
 /// `shutdown` must be called before the last reference is released.
 public final class PeerNetwork: PeerTransport {

@@ -12,13 +12,14 @@ public struct PeerNetworkSettings: Hashable, Sendable {
     public var connectTimeout: Duration = .seconds(1)
     /// The timeout for resolving a host name if there is a known address to fall back on.
     public var dnsTimeout: Duration = .milliseconds(100)
-    /// How long a link may be down before the failure is logged and marked `isLasting`. A shorter outage may just be a
-    /// node that is starting.
+    /// How long a link may be down before the failure is logged and marked `isLasting`. A shorter outage may just mean
+    /// that the peer is starting. A link must also stay up this long before its reconnection is logged.
     public var linkTimeout: Duration = .seconds(5)
     /// The limit on the estimated memory, in bytes, of the messages that are queued for one peer.
     public var maximumQueueBytes = 64 << 20
-    /// The queue limit in bytes for large messages, whose senders hold the values in memory anyway. A message that
-    /// exceeds the limit is accepted if the queue is empty.
+    /// The limit in bytes on the large messages that are queued for one peer. It can be higher than
+    /// `maximumQueueBytes`, because their senders hold the values in memory anyway. A message that exceeds the limit is
+    /// accepted if no other large message is queued.
     public var maximumLargeQueueBytes = 256 << 20
     /// The maximum number of incoming connections that have not identified themselves. Further ones are closed
     /// immediately.

@@ -27,7 +27,7 @@ final class PeerOutbox: Sendable {
         var backlog = PeerBacklog()
         var largeQueue = LargeMessageQueue()
         var isOpen = false
-        /// Whether the loop will check the queue anyway, so that the loop need not be woken.
+        /// Whether the event loop will check the outbox anyway, so that `append` need not request a wake-up.
         var isWakeUpPending = false
     }
 
