@@ -1,11 +1,12 @@
 public import KVProtocols
 
-/// A report from the journal, flusher or scrub thread. The node's core passes the event to `NodeStorage.handle` on the
-/// core's own thread, and decides how the event affects responses and health.
+/// A report from one of the storage's threads, such as the journal's, the flusher or the scrub (the background check of
+/// all records). The node's core passes the event to `NodeStorage.handle` on the core's own thread, and decides how the
+/// event affects responses and health.
 public enum StorageEvent: Sendable {
-    /// Every entry up to this position is on the disk.
+    /// Every journal entry up to this position is on the disk.
     case durable(UInt64)
-    /// The backend has every entry up to this position.
+    /// The backend has every journal entry up to this position.
     case flushed(UInt64)
     /// No further entries become durable until the data directory is reopened.
     case failed(StorageError)
@@ -27,7 +28,7 @@ public enum StorageEvent: Sendable {
     /// The scrub has read the partition but could not compare its records with its digest, because the partition
     /// changed concurrently or has records that fail their checksum. The core has to do the comparison.
     case unverified(PartitionID)
-    /// The stored state of the partition fails verification. It is rewritten automatically.
+    /// The partition's stored `PartitionState` or transaction record fails verification. It is rewritten automatically.
     case corruptState(PartitionID, StorageError)
     /// The backend holds expired values of these keys. The write buffer may have newer values.
     case expired(PartitionID, [Key])

@@ -3,14 +3,14 @@ import KVProtocols
 /// Restores the storage's state at startup: loads the backend's metadata, and then replays every journal entry that the
 /// backend lacks, in order.
 ///
-/// The replay is idempotent, and gives the correct content whatever state a crash during a flush has left, provided
-/// that it covers every entry after the checkpoint. There are two reasons: each entry specifies an end result that does
-/// not depend on the previous state, and the replayed entries include the last entry of each key that the interrupted
-/// flush may have changed.
+/// The backend's checkpoint records the journal position up to which the backend has every entry. Provided that the
+/// replay covers all later entries, it is idempotent, and gives the correct content even after a crash during a flush.
+/// There are two reasons: each entry specifies an end result that does not depend on the previous state, and the
+/// replayed entries include the last entry of each key that the interrupted flush may have changed.
 ///
-/// Digests are updated from the versions found during the replay. If the stored digests may not match the stored
-/// content, they are recomputed and checked against the manifest. The manifest summarizes what each partition must
-/// contain after a flush, and is stored when that flush begins.
+/// Digests (checksums over a partition's keys and versions) are updated from the versions found during the replay. If
+/// the stored digests may not match the stored content, they are recomputed and checked against the manifest. The
+/// manifest summarizes what each partition must contain after a flush, and is stored when that flush begins.
 struct StorageRecovery {
     let view: StorageView
     private let directoryID: UInt64
@@ -23,7 +23,7 @@ struct StorageRecovery {
     /// the difference is unknown.
     private var digestCorrections: [UInt64?]
     private var manifest: StorageManifest?
-    /// The partitions whose state differs from the manifest.
+    /// The partitions whose `PartitionState` differs from the manifest.
     private var partitionsWithLostState: Set<Int> = []
     /// The partitions in which the backend has lost or reverted data.
     private(set) var inconsistentPartitions: Set<Int> = []
@@ -149,7 +149,8 @@ struct StorageRecovery {
     private mutating func loadMetadata(_ partition: Int) throws(StorageError) {
         let scope = MetadataScope.partition(PartitionID(UInt16(partition)))
         if let bytes = try view.backend.metadata(scope, StorageCheckpoint.stateName) {
-            // A promise must never be forgotten, so the storage can't open without the state.
+            // The partition's state holds its promise, which must never be forgotten, so the storage can't open without
+            // that state.
             guard let state = bytes.withUnsafeBytes({ PartitionStateCodec.decode($0) }) else {
                 throw StorageError(.damaged, "the state of partition \(partition) is unreadable")
             }
@@ -175,8 +176,8 @@ struct StorageRecovery {
         }
     }
 
-    /// Loads a partition's transaction record. An unreadable transaction record is treated like a corrupt record: the
-    /// member reports it, and gets a new one from its leader.
+    /// Loads a partition's transaction record. An unreadable transaction record is treated like any other corrupt
+    /// record: the member reports it, and gets a new one from its leader.
     private func loadRegister(_ partition: Int) throws(StorageError) {
         do throws(StorageError) {
             guard let found = try BackendRegister.readRegister(view.backend, PartitionID(UInt16(partition))) else {

@@ -62,7 +62,7 @@ enum OverlayEntry: Sendable {
     /// The key is to be removed from the backend, which may have a record.
     case purged
 
-    /// Whether the entry is a tombstone or a purge, which needs less space in a backend than a value.
+    /// Whether the entry is a tombstone or a purge. Both need less space in a backend than a value.
     var isDelete: Bool {
         if case .record(let record) = self { record.isTombstone } else { true }
     }
@@ -76,24 +76,23 @@ enum OverlayEntry: Sendable {
     }
 }
 
-/// The changes of one partition's records since the last flush began.
+/// The changes to one partition's records in one generation of the overlay.
 struct OverlayPartition: Sendable {
     var entries: OverlayEntries = OverlayEntries()
-    /// Whether the partition was wiped in this generation, which hides its data in the older generation and the
-    /// backend.
+    /// Whether the partition was wiped in this generation. A wipe hides the partition's data in the older generation
+    /// and in the backend.
     var isWiped = false
     var isChanged = false
 
     /// Returns the entries in key order.
     ///
     /// It sorts integers instead of keys, because the reference counting for keys would cost more than the comparisons.
-    /// The integers come from the bytes after the common prefix of all keys, since keys of one kind often share a
-    /// prefix.
+    /// The integers come from the bytes after the common prefix of all keys, since the first bytes are often the same.
     func sorted() -> some RandomAccessCollection<OverlayEntries.Item> {
         let unordered = entries.all
         var order = unordered.indices.map { (number: UInt64(0), index: $0) }
-        // Keys of one kind share a longer prefix than all keys do, so they can have the same integer. Each long run of
-        // such keys is sorted again, by the bytes after the run's own common prefix.
+        // A group of keys may share a longer prefix than all keys do, so its keys can have the same integer. Each long
+        // run of such keys is sorted again, by the bytes after the run's own common prefix.
         var runs = order.count > 1 ? [order.indices] : []
         while let run = runs.popLast() {
             let first = unordered[order[run.lowerBound].index].key.key

@@ -8,8 +8,8 @@ struct OverlayIndex: Sendable {
     private static let maxUnsortedKeys: Int = 2_048
     private static let maxRunLength: Int = 16_384
 
-    /// The sorted runs, which are disjoint. Each run is more than twice as long as the next, unless the two together
-    /// would exceed `maxRunLength`.
+    /// The sorted runs. No key is in two runs, but their key ranges may overlap. Each run is more than twice as long as
+    /// the next, unless the two together would exceed `maxRunLength`.
     private(set) var runs: [[Key]] = []
     private var unsorted: [Key] = []
 

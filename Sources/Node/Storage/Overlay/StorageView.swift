@@ -25,9 +25,9 @@ final class StorageView {
     var digests: [PartitionDigest]
     /// For each partition, the highest version that was ever stored in it.
     var highestVersions: [Version]
-    /// For each partition, the keys that were written while the backend was unavailable, so that the versions they
-    /// replaced have yet to be looked up. Those versions are still in the digest, and only the backend has them, so no
-    /// flush may begin.
+    /// For each partition, the keys that were written while the backend was unavailable. The versions that these writes
+    /// replaced are still in the digest, and must be looked up to be removed from it. No flush may begin before then,
+    /// because a flush would overwrite those versions in the backend.
     private(set) var deferredLookups: [Int: [Key]] = [:]
     /// A cache of the versions of recently used keys. The cached versions match those in the digest.
     private let cachedVersions: VersionCache
@@ -66,7 +66,8 @@ final class StorageView {
         return flushing
     }
 
-    /// Merges the generation of a withdrawn flush back into the active generation.
+    /// Ends a flush whose job was withdrawn from the flusher, and merges its generation back into the active
+    /// generation.
     func cancelFlush() {
         var merged = endFlush()
         merged.merge(active)
@@ -115,8 +116,8 @@ final class StorageView {
         }
     }
 
-    /// Returns whether the key can be read without waiting for a slow backend. If not, starts to fetch it; see
-    /// `NodeStorage.prefetch`.
+    /// Returns whether the key's version, or its whole record if `value` is `true`, can be read without waiting for a
+    /// slow backend. If not, starts to fetch it; see `NodeStorage.prefetch`.
     func prefetch(_ partition: PartitionID, _ key: Key, value: Bool, lane: ReadLane) -> Bool {
         let index = Int(partition.rawValue)
         guard prefetcher.isSlow || lane == .largeTransaction, value || cachedVersions.version(index, key) == nil else {
@@ -158,7 +159,8 @@ final class StorageView {
         deferredLookups[Int(partition.rawValue), default: []].append(key)
     }
 
-    /// Looks up the version that one key in `deferredLookups` replaced, and removes that version from the digest.
+    /// Takes one key from `deferredLookups`, looks up the version that the key's write replaced, and removes that
+    /// version from the digest.
     /// - Returns: `nil` if the partition has no such key.
     /// - Throws: if the backend is still unavailable.
     func resolveDeferredLookup(_ partition: PartitionID) throws(StorageError) -> (key: Key, replaced: Version?)? {

@@ -17,7 +17,7 @@ final class VersionCache {
         var ballotNode: UInt32
     }
 
-    /// The mask that selects the first of a tag's two positions.
+    /// The mask that turns a tag into the first of its two adjacent positions.
     private let mask: UInt64
     private let entries: UnsafeMutablePointer<Entry>
     /// Each partition's salt for its tags. Changing a salt invalidates all entries of that partition.

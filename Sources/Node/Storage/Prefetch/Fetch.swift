@@ -40,9 +40,11 @@ enum BackendRead: Sendable {
 typealias ScanStep = (entries: [ScanPage.Entry], reach: Key?)
 
 extension StorageBackend {
-    /// Scans up to the request's limit, even if the backend returns shorter pages. A caller that needs a whole key
-    /// range restarts after each fetched page, and rereads the earlier pages from the cache. If pages were short, the
-    /// first page could expire from the cache before the last one arrives.
+    /// Scans up to the request's limit, even if the backend returns shorter pages.
+    ///
+    /// Full pages matter to a caller that needs a whole key range: it starts again from the beginning each time that a
+    /// page arrives, and rereads the earlier pages from `PrefetchCache`. With many short pages, the first could expire
+    /// from the cache before the last one arrives.
     fileprivate func scanUpToLimit(_ request: ScanRequest) throws(StorageError) -> ScanStep {
         var (nextRequest, entries) = (request, [ScanPage.Entry]())
         while true {

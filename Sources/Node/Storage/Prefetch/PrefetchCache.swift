@@ -5,8 +5,8 @@ import KVProtocols
 /// A prefetched record never hides a newer write: keys are fetched only while they have no unflushed write, and the
 /// next write of a key removes its entry, whether or not the read has finished.
 struct PrefetchCache {
-    /// How long a completed read is kept, in milliseconds. This is long enough for the result to still be cached at the
-    /// replication protocol's slowest retry.
+    /// How long a completed read is kept, in milliseconds. This is long enough that a retry by the replication protocol
+    /// still finds the result, even after the longest retry interval.
     static let lifetimeMilliseconds: UInt64 = 2_000
     static let maximumBytes = 16 << 20
     static let maximumEntries = 32_768
@@ -16,9 +16,9 @@ struct PrefetchCache {
 
     private var lookups: [[OverlayKey: Fetch]]
     private var pages: [PrefetchedPages]
-    /// The completed reads, oldest first. The responses of the first `evictedCount` entries have been dropped to free
-    /// memory. Those entries stay listed so that callers read the backend directly, instead of endlessly prefetching
-    /// data that does not fit into the cache.
+    /// The completed reads, oldest first, each with the size of its response and the time at which it expires. The
+    /// responses of the first `evictedCount` entries have been dropped to free memory. Those entries stay listed so
+    /// that callers read the backend directly, instead of endlessly prefetching data that does not fit into the cache.
     private var completed: ArraySlice<(fetch: Fetch, bytes: Int, until: UInt64)> = []
     private var evictedCount = 0
     private(set) var bytes = 0

@@ -23,8 +23,8 @@ struct PrefetchedPages {
         var unpatchedFlushes: [Changes] = []
     }
 
-    /// The maximum number of pages that start before the requested key and that `findPage` examines. Such a page may
-    /// still cover the request.
+    /// The maximum number of earlier pages that `findPage` examines. An earlier page starts before the requested key,
+    /// but may still cover the request.
     private static let maxEarlierPages = 8
 
     /// The pages, in ascending order of `after`.
@@ -60,8 +60,8 @@ struct PrefetchedPages {
             }
             if let after = request.after, let reach = stored.reach, reach <= after { continue }
             let entries = applyFlushes(stored, at: index)
-            // A page that starts exactly where the request does is not trimmed, so that verification sees keys that a
-            // corrupt backend misplaced.
+            // A page that starts exactly where the request does is not trimmed. A corrupt backend may have returned
+            // keys from before that start, and verification must see them.
             let remaining = entries.dropFirst(isExact ? 0 : entries.count(upTo: request.after, by: { $0.key }))
             let page = Array(remaining.prefix(request.limit))
             return .ready((page, remaining.count > page.count ? page.last?.key : stored.reach))

@@ -55,8 +55,8 @@ package final class Prefetcher {
     /// Whether the lane's queue is so far behind that new work for the lane should be rejected.
     package func isBacklogged(_ lane: ReadLane) -> Bool { scheduler.lastReadIfBacklogged(in: lane, now: now) != nil }
 
-    /// Removes and returns the reads that were not ready since the last call. Every caller that prefetches must call
-    /// this.
+    /// Removes and returns the misses: the reads that callers requested since the last call, and that were not ready.
+    /// Every caller that prefetches must call this.
     package func takeMisses() -> [Fetch] {
         defer { misses = [] }
         return misses
@@ -104,8 +104,8 @@ package final class Prefetcher {
 
     // MARK: Prefetching
 
-    /// Starts to fetch the key if necessary, and returns whether the caller may read the key now. The key must have no
-    /// unflushed write.
+    /// Starts to fetch the key's version, or its whole record if `value` is `true`, if necessary. Returns whether the
+    /// caller may read the key now. The key must have no unflushed write.
     func prefetch(_ partition: PartitionID, _ key: Key, value: Bool, lane: ReadLane) -> Bool {
         guard let fetch = cache.lookup(partition, key) else {
             return !scheduleRead(value ? .record(partition, key) : .version(partition, key), in: lane)
@@ -133,7 +133,8 @@ package final class Prefetcher {
         return try scan(request)
     }
 
-    /// Schedules a read on the pool. Returns `false` if the read has to run inline.
+    /// Schedules a read on the pool, and adds it to `misses`. If the lane is backlogged, schedules nothing and adds the
+    /// lane's last queued read instead. Returns `false` if the read has to run inline.
     private func scheduleRead(_ read: BackendRead, in lane: ReadLane) -> Bool {
         guard let pool, !isHung else { return false }
         do {

@@ -1,8 +1,8 @@
 /// Decides from observed durations whether one kind of backend read is too slow for the event loop.
 ///
 /// Each read has an allowed duration. A slower read adds its excess time to a debt, and a faster read reduces the debt.
-/// Reads are considered slow from when the debt exceeds `slowDebtThreshold` until it is back at zero. The effect of one
-/// sample is capped, because a preempted thread looks like a slow disk. All times are in nanoseconds.
+/// Reads become slow when the debt exceeds `slowDebtThreshold`, and stay slow until the debt is back at zero. The
+/// effect of one sample is capped, because a preempted thread looks like a slow disk. All times are in nanoseconds.
 struct ReadLatency {
     private static let maximumExcess = 2_500_000
     private static let maximumCredit = 500_000

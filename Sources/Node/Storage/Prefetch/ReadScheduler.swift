@@ -12,9 +12,9 @@ package enum ReadLane: Int, CaseIterable, Sendable {
 
     package static func client(keys: Int) -> ReadLane { keys > 128 ? .manyKeys : .client }
 
-    /// The maximum number of the lane's reads in the pool, which is also the lane's share of a saturated disk.
-    /// Replication gets the largest share, because every client request causes a lookup on each follower, and followers
-    /// that fall behind cause elections.
+    /// The maximum number of the lane's reads in the pool. On a saturated disk, these limits determine each lane's
+    /// share. Replication gets the largest share, because every client request causes a lookup on each follower, and
+    /// followers that fall behind cause elections.
     fileprivate var maxInFlightReads: Int {
         switch self {
         case .client, .manyKeys: 24

@@ -15,8 +15,8 @@ final class ReaderPool: Sendable {
         var completed: [Completion] = []
     }
 
-    /// The number of reader threads. The built-in backends serve 16 readers concurrently, so this leaves one reader
-    /// each for the event loop and the background integrity check (the scrub).
+    /// The number of reader threads. The built-in backends serve 16 concurrent reads, so this leaves one for the event
+    /// loop and one for the background integrity check (the scrub).
     static let threadCount = 14
 
     private let backend: any StorageBackend

@@ -7,7 +7,7 @@ import KVProtocols
 /// all keys and versions) do detect it, because they are written in the same batches as the records.
 struct BackendCheck {
     /// The maximum number of records to check at startup, because reading more would delay startup by seconds. A larger
-    /// backend is checked only by the scrub, which runs in the background.
+    /// backend is checked only by the scrub, which reads all records in the background.
     static let maximumRecords: UInt64 = 1 << 20
 
     private let backend: any StorageBackend
@@ -38,13 +38,14 @@ struct BackendCheck {
         var mismatched: Set<Int> = []
         var listedCount: UInt64 = 0
         var isComplete = true
-        // An estimated count can be far too low, so stop at the limit. The scrub checks the remaining partitions.
+        // An estimated record count can be far too low, so stop after `maximumRecords`. The scrub checks the remaining
+        // partitions.
         for (partition, digest) in digests.enumerated()
         where exactRecordCount != nil || listedCount <= BackendCheck.maximumRecords {
             var isReadable = true
             let found = try computeDigest(PartitionID(UInt16(partition)), &listedCount, &isReadable)
-            // Tolerate an unreadable partition, because this node may have the last copy of the remaining records.
-            // Later reads of the unreadable part report their own errors.
+            // Tolerate an unreadable partition, because this node may have the last copy of the records that are still
+            // readable. Later reads of the unreadable part report their own errors.
             guard isReadable else {
                 isComplete = false
                 continue

@@ -1,11 +1,11 @@
 import KVProtocols
 
 /// Finds expired values that no client reads, which would otherwise occupy their space forever. The search only reports
-/// them; the leader replaces them with tombstones, as it would for a read.
+/// them; the leader replaces them with tombstones, as it does when a client reads an expired value.
 ///
-/// The search reads headers, not values, and only in partitions where a value may have expired: all partitions once
-/// after startup, and then those whose earliest expiry has passed. The search pauses much longer than it works, however
-/// slow the backend is. A round is one visit to every partition.
+/// The search reads record headers, not values, and only in partitions where a value may have expired: all partitions
+/// once after startup, and then those whose earliest expiry has passed. The search pauses much longer than it works,
+/// however slow the backend is. A round is one visit to every partition.
 ///
 /// `@unchecked Sendable`: only the thread that runs the steps touches `partition`, `lastScannedKey`, `earliestExpiry`
 /// and `pauseMilliseconds`; `thread` is set before `init` returns; all other mutable state is behind the monitor.
@@ -35,7 +35,7 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
     private var earliestExpiry: UInt64 = .max
     /// Milliseconds until the next step.
     private var pauseMilliseconds = minimumPauseMilliseconds
-    /// The search's thread; `nil` if the caller runs the steps.
+    /// The search's thread; `nil` with `WorkerDriver.caller`, where the storage's creator calls `step` itself.
     private var thread: WorkerThread?
 
     init(
@@ -67,8 +67,8 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
     func step() -> WorkerStep {
         guard let count = monitor.withState({ $0.isStopping ? nil : $0.earliestExpiries.count }) else { return .ended }
         if lastScannedKey == nil {
-            // If the partition is scheduled again from now on, it is searched in the next round, whether or not this
-            // round sees its new values.
+            // Clear the partition's schedule before its first page. A `scheduleSearch` call during the scan then causes
+            // another search in a later round, whether or not this scan sees the new values.
             let now: UInt64 = clock.wallMilliseconds()
             let mayHaveExpiredValues: Bool = monitor.withState { state in
                 guard state.earliestExpiries[partition] <= now else { return false }

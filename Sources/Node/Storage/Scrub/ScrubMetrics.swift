@@ -1,4 +1,5 @@
-/// The progress of the scrub of a node's backend, and its findings since the data directory was opened.
+/// The progress of a node's scrub, and its findings since the data directory was opened. The scrub reads and verifies
+/// all records of the backend in the background.
 public struct ScrubMetrics: Hashable, Sendable {
     /// The number of records read and verified, tombstones included.
     public var records: UInt64 = 0
@@ -20,7 +21,7 @@ public struct ScrubMetrics: Hashable, Sendable {
     public init() {}
 }
 
-/// One completed pass over the whole backend.
+/// One completed pass of the scrub over the whole backend. The counts are those of `ScrubMetrics`, for this pass alone.
 public struct ScrubPass: Hashable, Sendable {
     public var records: UInt64
     public var bytes: UInt64

@@ -20,7 +20,7 @@ final class ScrubThread: StorageWorker, @unchecked Sendable {
     /// How long until the next step, in milliseconds.
     private var delayMilliseconds: UInt64 = 0
     private var hasEnded = false
-    /// The scrub's thread; `nil` if the caller runs the steps.
+    /// The scrub's thread; `nil` with `WorkerDriver.caller`, where the storage's creator calls `step` itself.
     private var thread: WorkerThread?
 
     init(

@@ -22,8 +22,9 @@ struct Scrubber {
         case ended
     }
 
-    /// The fixed cost of reading one record, which is added to its size. It is about the number of bytes that a disk
-    /// could have read in the same time, and it limits the records per second.
+    /// The fixed cost of reading one record, in bytes. The rate limit charges this cost plus the record's size, and so
+    /// also limits the records per second. The value is about the number of bytes that a disk could have read in the
+    /// same time.
     static let recordCost = 8 << 10
     private static let maximumPageRecords = 64
     private static let retryMilliseconds: UInt64 = 1_000
@@ -94,7 +95,7 @@ struct Scrubber {
             return .worked
         } catch {
             guard error.isTemporary else { return .ended }
-            // An unavailable store is not evidence of corruption, so the partition is read again later.
+            // An unavailable backend is not evidence of corruption, so the partition is read again later.
             (hasBegunPartition, lastScannedKey, remainingSingleReads) = (false, nil, 0)
             nextReadAt = now + Scrubber.retryMilliseconds
             return .wait(Scrubber.retryMilliseconds)
@@ -110,7 +111,7 @@ struct Scrubber {
         min(max(limits.bytesPerSecond / 8 / meanCost, 1), Scrubber.maximumPageRecords)
     }
 
-    /// Reads and verifies the next page. Returns its cost in bytes.
+    /// Reads and verifies the next page of the scan. Returns its cost in bytes.
     /// - Throws: `.poisoned`, `.closed`, or a temporary error.
     private mutating func readPage(now: UInt64) throws(StorageError) -> Int {
         let limit = pageLimit
@@ -139,8 +140,8 @@ struct Scrubber {
         return cost
     }
 
-    /// Checks that a lookup finds each key of the page. A corrupt inner page of a tree can hide keys from lookups and
-    /// prefix listings, even though a full scan returns them.
+    /// Checks that a lookup finds each key of the scanned page. A corrupt inner node of the backend's tree can hide
+    /// keys from lookups and prefix listings, even though a full scan returns them.
     private mutating func checkLookups(of page: ScanPage) throws(StorageError) {
         for entry in page.entries where entry.record?.isIntact(for: entry.key) == true {
             do throws(StorageError) {
@@ -234,9 +235,9 @@ struct Scrubber {
         }
     }
 
-    /// Compares the stored digest with the digest computed from the records. If the stored digest was the same before
-    /// and after the records were read, the two must be equal, unless records are missing or have reappeared. A flush
-    /// that begins from now on can't affect the records already read.
+    /// Compares the stored digest with the digest computed from the records. If the stored digest did not change while
+    /// the records were read, the computed digest must equal it, unless records are missing or have reappeared. A flush
+    /// that begins after the `isFlushing` check can't affect the records already read.
     private mutating func compareDigests() throws(StorageError) {
         guard computedDigest != nil, !isFlushing() else { return report(.unverified(partitionID)) }
         let storedDigestAtEnd = try storedDigest()

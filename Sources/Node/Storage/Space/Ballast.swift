@@ -1,9 +1,10 @@
 public import KVProtocols
 import Synchronization
 
-/// Disk space that a data directory reserves, so that on a full disk a node can still start and store deletes, which
-/// free space. The ballast consists of filler files in `.kv/ballast`. They are removed when needed, a few at a time,
-/// and recreated when the free space is at least twice their total size.
+/// Disk space that a data directory reserves, so that on a full disk a node can still start, and can store the deletes
+/// that free space. The ballast consists of filler files in `.kv/ballast`. They are removed when needed, a few at a
+/// time, and recreated when the free space is at least twice their total size. Ballast is *used* when its files have
+/// been removed.
 ///
 /// The size is 8 MiB, in 32 files because inodes can run out too. On disks below 128 MiB it is a sixteenth of the disk,
 /// but at least 1 MiB.
@@ -44,9 +45,9 @@ public final class Ballast: Sendable {
         path = "\(directory)/.kv/ballast"
     }
 
-    /// Whether the disk counts as full, because part of the ballast has been used and the disk does not yet have enough
-    /// free space again. This state persists across restarts. While it is set, writes that only add data should be
-    /// rejected.
+    /// Whether the disk counts as full, because some ballast files have been removed and the disk does not yet have
+    /// enough free space again. This state persists across restarts. While it is set, writes that only add data should
+    /// be rejected.
     public var isShort: Bool { shortageFlag.load(ordering: .relaxed) }
 
     /// Whether half of the ballast has been used, so that the rest is reserved for deletes.
@@ -140,7 +141,7 @@ public final class Ballast: Sendable {
             do throws(StorageError) {
                 let diskSpace = try disk.space(in: directory)
                 let targetCount = targetFileCount(for: diskSpace)
-                // The backend's reusable space is enough, even if the files cannot be created.
+                // Enough reusable space in the backend ends the shortage, even if the files cannot be created.
                 if reusable >= UInt64(2 * targetCount * fileBytes) { endShortage() }
                 guard try createMissingFiles(targetCount, diskSpace) else { return }
                 missingFileCount.store(0, ordering: .relaxed)

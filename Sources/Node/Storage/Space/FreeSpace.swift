@@ -30,8 +30,8 @@ package struct FreeSpace: Hashable, Sendable {
     var isBallastShort = false
 
     /// Whether the journal and the backend both have space for a write. A small write always fits, because the ballast
-    /// covers it. A larger write that did not fit would use up the ballast and then block the journal, and with it all
-    /// deletes and elections.
+    /// covers it. A larger write is checked, because accepting one that does not fit would use up the ballast and then
+    /// block the journal, and with it all deletes and elections.
     /// - Parameter kept: the space that must remain free after a larger write.
     func hasSpace(_ bytes: Int, keepingFree kept: Int = 0) -> Bool {
         guard bytes > max(ballastFileSize, ballast / 4) else { return true }
@@ -40,16 +40,16 @@ package struct FreeSpace: Hashable, Sendable {
         return forJournal <= free && needed + kept - reusable <= free - forJournal
     }
 
-    /// Whether a leader may begin a write. A margin of a quarter allows for followers with a little less space. If the
-    /// write is so large that the reserves could not finish it on a full disk, the write must also leave the disk
-    /// reserve untouched.
+    /// Whether a leader may begin a write. The write's size is increased by a quarter, to allow for followers with a
+    /// little less space. If the write is too large to be finished on a full disk from the journal's reserve (or,
+    /// without one, from the ballast), the write must also leave `diskReserve` bytes free.
     func admitsNewWrite(_ bytes: Int) -> Bool {
         hasSpace(bytes + bytes / 4, keepingFree: bytes > journalReserveLeft ?? ballast * 3 / 4 ? diskReserve : 0)
     }
 
     /// How many more bytes of values the journal can accept on a full disk, while leaving a part of its reserve for
-    /// deletes. A journal without a reserve leaves the same amount free in its existing files, and also leaves a
-    /// quarter of the ballast.
+    /// deletes. If the journal has no reserve, as much space is kept for deletes in its existing files instead, and a
+    /// quarter of the ballast is kept too.
     package var journalBytesForValues: Int {
         // If ballast was needed although the disk reports much free space, the real limit is a quota or the number of
         // inodes.

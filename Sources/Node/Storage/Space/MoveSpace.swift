@@ -1,11 +1,12 @@
-/// Calculates how many bytes of new replicas a disk can store while it still accepts writes.
+/// Calculates how many bytes of new replicas a disk can store while it still accepts writes. A node receives a new
+/// replica when a partition is moved to it.
 struct MoveSpace {
     /// The number of bytes that had been staged for the journal when the backend's statistics were last requested.
     private var stagedAtLastRequest: Int = 0
-    /// The number of staged bytes at the request before the last one. The current statistics date from that time,
-    /// because the result of one request arrives only with the next request.
+    /// The number of staged bytes at the statistics request before the last one. The current statistics date from that
+    /// time, because the result of one request arrives only with the next request.
     private var stagedAtPreviousRequest: Int = 0
-    /// The space needed by the largest message that did not fit.
+    /// The space needed by the largest message with records for a new replica that did not fit.
     private var rejectedBytes: Int = 0
 
     mutating func recordStatisticsRequest(staged: Int) {
@@ -33,8 +34,9 @@ struct MoveSpace {
     /// fit, which makes the controller abandon that move.
     func reportedBytes(available: Int) -> Int { max(0, available - rejectedBytes) }
 
-    /// An upper bound for the space that the writes since the last measurement have used beyond the estimate. These
-    /// writes need space in both the journal and the backend, and may have filled the backend's free pages.
+    /// An upper bound for the space that recent writes may have used, but that `availableBytes` does not subtract.
+    /// These writes need space in both the journal and the backend, and may have filled the backend's free pages since
+    /// they were last measured.
     private func uncertainBytes(in space: FreeSpace, staged: Int) -> Int {
         space.unflushed + min(space.reusable, staged - stagedAtPreviousRequest)
     }

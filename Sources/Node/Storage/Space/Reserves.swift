@@ -5,7 +5,7 @@ package struct Reserves: Hashable, Sendable {
     /// The default size of a ballast file. The other disk space thresholds are multiples of this size, so a simulation
     /// can scale them all.
     package static let defaultUnitBytes = 256 << 10
-    /// The size of the journal's reserve, as a multiple of the maximum value size. The space of one value is kept for
+    /// The size of the journal's reserve, as a multiple of the maximum value size. Space equal to one value is kept for
     /// deletes. The rest is enough for three values, even if they belong to transactions, which store each value twice.
     private static let valuesPerReserve = 8
 

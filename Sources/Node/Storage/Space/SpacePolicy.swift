@@ -10,7 +10,7 @@ package struct SpacePolicy: Hashable, Sendable {
         case writable
         /// The disk has too little free space for client writes, but the journal still accepts entries.
         case low
-        /// Read-only, or so full that the journal has stopped.
+        /// The disk is read-only, or so full that the journal has stopped.
         case blocked
         case corrupt
     }
@@ -22,7 +22,8 @@ package struct SpacePolicy: Hashable, Sendable {
     package struct Write: Hashable, Sendable {
         package enum Kind: CaseIterable, Sendable {
             case deletes
-            /// A write that consists of deletes and an application's `ReclaimNote`s.
+            /// A write that consists of deletes and `ReclaimNote`s: small records in which an application, such as
+            /// Redis, lists the records that it has yet to delete.
             case reclaimNotes
             /// Puts that rewrite a record only to remove data from it, such as Redis's LPOP, LTRIM and XACK.
             case removals
@@ -35,7 +36,8 @@ package struct SpacePolicy: Hashable, Sendable {
         package var bytes: Int
         /// Whether so many peers would drop the write for lack of space that it cannot reach a write quorum.
         package var isBlockedByPeers = false
-        /// Whether the write's partition may still add this much to a write buffer that is over its limit.
+        /// Whether the write fits into its partition's allowance: the amount that the partition may still add while the
+        /// write buffer is over its limit.
         package var fitsPartitionAllowance = true
 
         package init(_ kind: Kind, bytes: Int) {
@@ -54,7 +56,7 @@ package struct SpacePolicy: Hashable, Sendable {
     }
 
     package var disk = Disk.writable
-    /// The size of the write buffer, compared with `overlay_bytes`.
+    /// The size of the write buffer, compared with the `overlay_bytes` setting.
     package var writeBuffer = Level.belowLimit
     /// The amount of unflushed writes, compared with the share of the free space and inodes that they may use.
     package var flushBacklog = Level.belowLimit
@@ -76,7 +78,7 @@ package struct SpacePolicy: Hashable, Sendable {
         case .writable: break
         }
         if write.isBlockedByPeers { return .full }
-        // On a low disk, the only writes that get this far are those that release disk space. They ignore the write
+        // With `.low`, the only writes that get this far are those that release disk space. They ignore the write
         // buffer's limit, because flushing the buffer needs the space that they release. The journal's space still
         // bounds them.
         if disk == .low { return .accept }
@@ -100,13 +102,15 @@ package struct SpacePolicy: Hashable, Sendable {
         return flushBacklog == .overLimit ? .delay : .full
     }
 
-    /// Whether a full node may put this many bytes into its journal's reserve, to finish a write that is in flight.
+    /// Whether a node with a full disk may put this many bytes into its journal's reserve, to finish a write that is in
+    /// flight.
     package func mayUseReserve(bytes: Int) -> Bool {
         (disk == .low || disk == .blocked) && writeBuffer == .belowLimit && bytes <= space?.journalBytesForValues ?? 0
     }
 
-    /// Whether a node with a full disk may begin a removal as a leader. Half of the journal's reserve stays free for
-    /// the removals that it receives as a follower, because dropping one would block the deletes of its partition.
+    /// Whether a node with a full disk may, as a leader, begin a write of kind `.removals`. Half of the journal's
+    /// reserve stays free for the removals that the node receives as a follower, because dropping one would block the
+    /// deletes of that removal's partition.
     package func acceptsRemoval(_ bytes: Int) -> Bool {
         guard disk == .low, let space else { return false }
         return mayUseReserve(bytes: bytes + max(space.journalReserveCapacity, space.ballast) / 2)
