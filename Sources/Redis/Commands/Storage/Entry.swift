@@ -47,11 +47,11 @@ package enum Envelope {
     }
 }
 
-/// The value of a Redis key: a string, or the head of a collection. A head is the record that holds a collection's
-/// counts and root nodes. The other nodes are separate records, called pages.
+/// The value of a Redis key: a string, or the head of a collection. A collection is stored as a tree, and its head is
+/// the record that holds its counts and the tree's root nodes. The other tree nodes are separate records, called pages.
 package struct Entry: Hashable, Sendable {
     package var type: ValueType
-    /// The string itself, or the root nodes of a collection.
+    /// The string itself, or the root nodes of a collection's tree.
     package var payload: Bytes
     /// The expiry time in milliseconds since 1970; 0 means never.
     package var expiresAt: UInt64
@@ -59,7 +59,7 @@ package struct Entry: Hashable, Sendable {
     package var count = 0
     /// The random ID under which a collection's pages are stored; 0 until the collection gets its first page.
     package var treeID: UInt64 = 0
-    /// The number of records under the tree ID.
+    /// The number of page records that are stored under `treeID`.
     package var pageCount = 0
     /// The due time of the reclaim task that deletes the collection's pages after its expiry; 0 if there is no such
     /// task. The time identifies the task. It cannot be derived from `expiresAt`, because a restore shifts `expiresAt`
@@ -90,8 +90,8 @@ package struct Entry: Hashable, Sendable {
         payload = try reader.take(reader.remaining)
     }
 
-    /// Extracts the full Redis key from a record's value. The value contains it if the key was too long and is stored
-    /// in truncated form.
+    /// Extracts the full Redis key from a record's value. The value contains the key only if the key was too long and
+    /// is stored in truncated form.
     package static func fullKey(in stored: Bytes) throws -> Bytes {
         var reader = try Envelope.open(stored)
         try reader.skip(1)

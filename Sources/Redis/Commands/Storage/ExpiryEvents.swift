@@ -6,8 +6,8 @@ package struct ExpiryEvents {
     private let databasePrefixes: [Bytes]
     private let channels: EventClasses
 
-    /// Returns `nil` if `expired` events are disabled, or the database is being restored.
-    /// - Parameter stored: the value of the database's root record, which holds the event settings.
+    /// Returns `nil` if `expired` events are disabled, or the Redis database is being restored.
+    /// - Parameter stored: the value of the Redis database's `Root` record, which holds the event settings.
     package init?(root stored: Bytes?, layout: KeyLayout) {
         guard let root = try? Root(encoded: stored.flatMap(WriteSetMarker.init(encoded:))?.visibleRoot ?? stored),
             root.eventClasses.contains(.expired), !root.eventClasses.channels.isEmpty

@@ -1,7 +1,8 @@
 import KVProtocols
 
-/// Builds the keys of a database's records. The keys share a hash tag, and therefore a partition. This format is
-/// permanent; docs/maintainers/redis-internals.md specifies it.
+/// Builds the keys of the records of one named Redis database, which contains the numbered databases that SELECT
+/// chooses from. The keys share a hash tag, and therefore a partition. This format is permanent;
+/// docs/maintainers/redis-internals.md specifies it.
 package struct KeyLayout: Hashable, Sendable {
     /// The maximum length of an escaped Redis key. Even with the longest database name and space ID, the stored key
     /// then stays within `Key.maximumLength`.
@@ -35,8 +36,9 @@ package struct KeyLayout: Hashable, Sendable {
 
     package func scriptsPrefix(generation: UInt64) -> Bytes { prefix + "!s/\(String(generation, radix: 16))/".utf8 }
 
-    /// The key of the deduplication record of the listener with the ID `sender`. Parts 1 and higher are the record's
-    /// continuations.
+    /// The key of one part of a listener's deduplication record. The record starts in part 0, and a long record
+    /// continues in further parts.
+    /// - Parameter sender: the listener's ID.
     package func deduplicationKey(sender: UInt64, part: Int) -> Key { key("!d/\(String(sender, radix: 16))/\(part)") }
 
     package var deduplicationPrefix: Bytes { prefix + "!d/".utf8 }

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Reads and writes Redis keys and their entries, on top of a group commit's records. Database numbers must be below
-/// `CommandLimits.databaseCount`.
+/// Reads and writes Redis keys and their entries through the `RecordSet` of one group commit: several requests that are
+/// committed together. Database numbers must be below `CommandLimits.databaseCount`.
 ///
 /// Each numbered database is stored in a *space*, a key range that the `Root` record assigns to it. A collection is
 /// stored as a *head* under its key and, if it is large, as a *tree* of pages. docs/maintainers/redis-internals.md
@@ -11,8 +11,8 @@ package final class Keyspace {
     package let layout: KeyLayout
     /// The random generator for IDs, stamps and random replies.
     package var random: SplitMix64
-    /// The random stamp of the pages that this group commit writes. A page's parent holds the stamp too, which
-    /// validates the page.
+    /// The random stamp of the pages that this group commit writes. A page's parent stores the stamp too, and a page is
+    /// valid only if the two stamps match.
     package let stamp: UInt64
     /// The cluster level, which decides the formats that may be written.
     package var clusterLevel: Int = ClusterLevel.newest
@@ -22,9 +22,9 @@ package final class Keyspace {
     /// Whether reclaim tasks and the root record can be written even on a full disk, which makes `UnrecordedGarbage`
     /// unnecessary.
     package var storesTasksOnFullDisk = false
-    /// Whether a write that replaces a plain string or creates a key may skip comparing the old record. This requires
-    /// that the leader's replica has every committed record. At worst, a corrupt backend fails to return an existing
-    /// collection, so the write replaces that collection without reclaiming its pages.
+    /// Whether a write that replaces a plain string or creates a key may be committed without checking the old record's
+    /// version. This requires that the leader's replica has every committed record. At worst, a corrupt backend fails
+    /// to return an existing collection, so the write replaces that collection without reclaiming its pages.
     package var allowsBlindWrites: Bool = false
     /// The ID of the write set that is waiting for disk space, if there is one.
     package var pendingWriteSetID: UInt64?
@@ -34,7 +34,7 @@ package final class Keyspace {
     package private(set) var earliestTaskDueAt: UInt64?
     /// The collections that were written and the streams that were removed, for which clients may be waiting.
     package private(set) var changedCollections: [(database: Int, key: Bytes, type: ValueType)] = []
-    /// The root's record before this group commit, once `loadRoot` has read it.
+    /// The value of the root record before this group commit, once `loadRoot` has read it.
     package private(set) var initialRoot: Bytes?
     /// Whether any client may be subscribed. If not, keyspace events are not collected.
     package var hasSubscribers: Bool = false
@@ -137,7 +137,8 @@ package final class Keyspace {
             + (records.limits.valueBytes < CommandLimits.maximumValueBytes ? " or max_value_bytes)" : ")")
             + (clusterLevel < ClusterLevel.largeRedisValues
                 ? "; values above max_value_bytes need `kv upgrade finish`" : "")
-        // Redis rejects such a length too, but continues the transaction, so this error must not abort it.
+        // Redis also rejects a length above its own maximum, but continues the transaction. The error for such a length
+        // must therefore not abort the transaction.
         if length > CommandLimits.redisMaximumStringBytes { throw CommandError(text) }
         throw CommandAbort.tooLarge(text)
     }
@@ -204,7 +205,8 @@ package final class Keyspace {
 
     // MARK: Reclaiming
 
-    /// Returns the entry at a stored key, if it is the head of a collection and can be decoded.
+    /// Returns the entry at a stored key, in order to find a collection's head. Returns `nil` if the record is absent,
+    /// has no `Envelope` (a plain string), or cannot be decoded.
     func head(at recordKey: Key) throws -> Entry? {
         guard let stored = try records.get(recordKey), Envelope.isPresent(in: stored.bytes) else { return nil }
         try budget.spend(Work.copying(stored.bytes.count))
@@ -246,8 +248,7 @@ package final class Keyspace {
         if isFullDiskMode, !storesTasksOnFullDisk, task.kind == .tree, task.dueAt == 0 { newTreeTasks.append(task) }
     }
 
-    /// Returns the tree reclaim tasks that were scheduled as immediately due on a full disk since the last call, and
-    /// clears that list. The result includes tasks that were rolled back.
+    /// Returns `newTreeTasks`, and clears that list. The result includes tasks that were rolled back.
     func takeNewTreeTasks() -> [ReclaimTask] {
         defer { newTreeTasks = [] }
         return newTreeTasks

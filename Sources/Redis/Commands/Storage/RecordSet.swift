@@ -20,7 +20,8 @@ extension RecordSource {
     package func checkMayContinue(totalWork: Int) {}
 }
 
-/// The records that a group commit has read and written. Reads see earlier writes, and the time does not advance.
+/// The records that a group commit has read and written. A group commit runs several requests and commits them
+/// together. Reads see earlier writes, and the time does not advance.
 ///
 /// To *compare* a record is to make the group commit's transaction conditional on the version that was read.
 package final class RecordSet {
@@ -77,7 +78,7 @@ package final class RecordSet {
     private let source: any RecordSource
     private var scanner: BudgetedScanner = BudgetedScanner()
     private var slotIndices: [Key: Int] = [:]
-    /// The key of each slot, in order of first use, so that seeded runs are reproducible.
+    /// The key of each element of `slots`. They are in order of first use, so that seeded runs are reproducible.
     private var keys: [Key] = []
     private var slots: [Slot] = []
     private var undoLog: [(index: Int, value: Value?, wasWritten: Bool)] = []
@@ -87,7 +88,7 @@ package final class RecordSet {
     private var undoLogGrowthBytes = 0
     private var usage = Usage()
     private var usageAtRequestStart = Usage()
-    /// The indices of the slots that were written without being read, and so have no version.
+    /// The indices in `slots` of the records that were written without being read, and so have no version.
     private var unreadSlots: Set<Int> = []
 
     package init(source: any RecordSource, now: UInt64, limits: CommandLimits) {
@@ -179,7 +180,7 @@ package final class RecordSet {
         return try source.read(keys)
     }
 
-    /// Returns the index of the key's slot, and reads the record from the source if necessary.
+    /// Returns the record's index in `slots`, and reads the record from the source if necessary.
     private func loadSlot(_ key: Key) throws -> Int {
         try budget.spend(Work.lookup)
         guard let index = slotIndices[key] else { return try addSlot(key, try read([key]).first ?? nil) }

@@ -1,5 +1,6 @@
 /// A marker that replaces the root record while a restore writes a database's records. Every group commit and reclaim
-/// step compares the root, so none that started before the marker was written can succeed afterwards.
+/// step requires the root record to be unchanged, so none that started before the marker was written can succeed
+/// afterwards.
 package struct RestoreMarker: Hashable, Sendable {
     /// The first bytes of a marker. They encode a root with no numbered databases, so older releases reject the marker
     /// as a corrupt root.

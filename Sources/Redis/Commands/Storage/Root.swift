@@ -1,5 +1,6 @@
-/// The root record of a Redis database, which contains the numbered databases that SELECT chooses from. It maps each
-/// numbered database to a space, the key range that holds its keys, so that FLUSHDB and SWAPDB need only one write.
+/// The root record of a Redis database. A Redis database contains the numbered databases that SELECT chooses from. The
+/// root maps each numbered database to a space, the key range that holds its keys, so that FLUSHDB and SWAPDB need only
+/// one write.
 struct Root: Hashable {
     var spaceIDs = (0..<UInt64(CommandLimits.databaseCount)).map { $0 }
     /// The generation in the keys of scripts. SCRIPT FLUSH changes it.

@@ -1,7 +1,8 @@
 import KVProtocols
 
 /// Writes that do not fit into one transaction. They are divided into steps, each of which is applied by a separate
-/// transaction. Until then, a step is stored under `!w/` in one or more records, called parts.
+/// transaction. Before any step is applied, every step is *staged*: stored under `!w/` in one or more records, called
+/// parts.
 package struct WriteSet {
     package typealias Write = (key: Key, value: RecordSet.Value?)
 
@@ -26,7 +27,8 @@ package struct WriteSet {
     private var steps: [Step] = []
 
     /// Divides the writes into steps. Deletes come first, because a full disk accepts them and they free space for the
-    /// other writes. `records` and `bytes` are the limits of a step, which a single write may exceed.
+    /// other writes. A step ends once it has `records` writes or at least `bytes` bytes, so its last write may take it
+    /// over the size limit.
     package init(id: UInt64, _ writes: [Write], in layout: KeyLayout, records: Int, bytes: Int) {
         self.id = id
         self.layout = layout

@@ -7,13 +7,15 @@ package struct WriteSetMarker: Hashable, Sendable {
     private static let header: Bytes = Envelope.header(.root) + [1]
 
     package let id: UInt64
-    /// The committed steps, starting at the first that is not yet applied. The range is empty during staging.
+    /// The numbers of the steps from the first unapplied step to the last step. The range is empty while the write set
+    /// is being staged, and is set when the write set is committed.
     package private(set) var steps: Range<Int>
     /// The encoded root record that the marker stands in for, if there is one. It replaces the marker when the write
     /// set is finished.
     package var root: Bytes?
-    /// The exceptions to applying all steps completely and in order, by step number. Each is a bitmap of the step's
-    /// writes that later commands have superseded. An empty bitmap means that the step was applied out of order.
+    /// The exceptions to applying all steps completely and in order, by step number. A non-empty value is a bitmap of
+    /// the step's writes that later commands have superseded. An empty value means that the step has already been
+    /// applied, ahead of an earlier step.
     private var exceptions: [Int: Bytes] = [:]
 
     package init(id: UInt64, steps: Range<Int> = 0..<0, root: Bytes?) {

@@ -12,7 +12,7 @@ struct ExtendedFloat {
     private static let infinity = ExtendedFloat(significand: 1 << 63, exponent: maximumExponent + 1)
 
     private var isNegative = false
-    /// The magnitude is `significand` × 2^`exponent`. The top bit is set, except in zero.
+    /// The magnitude is `significand` × 2^`exponent`. The top bit of `significand` is set, unless the number is zero.
     private var significand: UInt64
     private var exponent: Int
 
@@ -73,7 +73,8 @@ extension ExtendedFloat {
             self.init(rounding: digits, exponent: power - 4 * fractionLength, isNegative: isNegative)
         } else {
             fractionLength -= power
-            // Beyond this exponent the number is out of range for any digits. Rejecting it early bounds the work.
+            // The number is now `digits` / 10^`fractionLength`. Beyond this limit it is out of range for any digits.
+            // Rejecting it early bounds the work.
             guard abs(fractionLength) < 2 * Self.maximumTextLength else { return nil }
             let shift = fractionLength > 0 ? 4 * fractionLength + 66 : 0
             digits.shiftLeft(shift)

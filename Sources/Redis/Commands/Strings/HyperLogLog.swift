@@ -95,8 +95,8 @@ struct HyperLogLog {
 
     @discardableResult
     private mutating func raiseRegister(_ index: Int, to value: UInt8) throws -> Bool {
-        // Hashed elements rarely form runs, so each register takes at least a byte, and more than `maximumSparseBytes`
-        // registers would exceed the size limit when encoded.
+        // Adjacent registers rarely have the same value, so each nonzero register takes at least one byte in the sparse
+        // encoding. More than `maximumSparseBytes` of them would therefore exceed the size limit.
         if value > SparseRegisters.maximumValue || sparse?.registers.count ?? 0 > Self.maximumSparseBytes {
             try makeDense()
         }
