@@ -12,7 +12,7 @@ package final class LuaEngine: ScriptEngine {
         package var readOnlyTimeoutMilliseconds: UInt64 = 1_000
         /// The memory limit of one script, including its arguments and its reply.
         package var memoryBytes = 64 << 20
-        /// The interpreter's memory use above which it is replaced with a new interpreter. Scripts are then compiled
+        /// When the interpreter uses more memory than this, it is replaced with a new one. Scripts are then compiled
         /// again when they are next used.
         package var cacheBytes = 8 << 20
 

@@ -2,8 +2,8 @@
 import CLua
 import KVRedisCommands
 
-/// The Swift side of the Lua sandbox's C interface. It exchanges values with a script, and serves the script's
-/// requests.
+/// The Swift side of the Lua sandbox's C interface. It exchanges values with a script, and serves the script's requests
+/// to run a command, check a permission or compute a digest.
 final class LuaHost {
     /// The size to which the buffer shrinks after a script has run.
     private static let retainedBufferBytes = 4 << 10
@@ -100,7 +100,8 @@ final class LuaHost {
 
     // MARK: To the script
 
-    /// Converts the next value as a client with the script's protocol version would receive it.
+    /// Removes the next value for the script, and converts it to the form in which a client with the script's protocol
+    /// version would receive it.
     private func takeNextValue() -> KVLuaValue {
         let isRESP3 = version == .resp3
         switch valuesForScript.popLast() ?? .null {

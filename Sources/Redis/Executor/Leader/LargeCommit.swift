@@ -3,9 +3,9 @@ import KVProtocols
 import KVRedisCommands
 
 /// Uses several transactions for a group commit that is too large for one. It replaces the database's root record with
-/// a `WriteSetMarker`, checks that the records that were read still have the same versions, and stages the writes as a
-/// `WriteSet`. A last transaction then commits the write set together with the deduplication records. A group commit
-/// that only reads needs only the version comparisons.
+/// a `WriteSetMarker`, checks that the records that were read still have the same versions, and stages the writes: it
+/// stores them as a `WriteSet`, without applying them. A last transaction then commits the write set together with the
+/// deduplication records. A group commit that only reads needs only the version comparisons.
 final class LargeCommit {
     enum Result {
         /// The commit succeeded. The value is the marker and its version, or `nil` if there is nothing to apply.
@@ -17,8 +17,8 @@ final class LargeCommit {
         case marking, comparing, staging, committing
     }
 
-    /// The maximum size of a write set's part. A restore writes the parts over HTTP, where the value limit may be lower
-    /// than for Redis.
+    /// The maximum size of a part, one of the records in which a write set is staged. A restore writes the parts over
+    /// HTTP, where the value limit may be lower than for Redis.
     private static let maximumPartBytes: Int = 256 << 10
 
     private(set) var writeSet: WriteSet
@@ -59,8 +59,8 @@ final class LargeCommit {
             } else if write.key.bytes.suffix(2).elementsEqual("/0".utf8) {
                 deduplicationWrites.append(write)
             } else {
-                // A later part of a deduplication record can be written before the commit, because the listener no
-                // longer waits for the responses that the part replaces.
+                // A deduplication record has its own numbered parts. Those after the first can be written before the
+                // commit, because the listener no longer waits for the responses that they overwrite.
                 unstagedRecords.append(write)
             }
         }
@@ -156,7 +156,8 @@ final class LargeCommit {
 }
 
 extension WriteSetMarker {
-    /// The write that stores the marker of a committed write set, or restores the root once no step remains.
+    /// The write to the root record: it stores this marker while committed steps remain, and otherwise restores the
+    /// ordinary root.
     func rootWrite(in layout: KeyLayout) -> WriteSet.Write {
         (layout.rootKey, (steps.isEmpty ? root : encoded).map { RecordSet.Value($0) })
     }

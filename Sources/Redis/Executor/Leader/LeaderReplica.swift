@@ -5,8 +5,8 @@ import KVRedisCommands
 /// The leader's replica, as commands see it. It may lack committed keys until a barrier has completed. A barrier is an
 /// operation whose success shows that the replica has every committed key.
 final class LeaderReplica {
-    /// One job's view of the database. If a `WriteSet` (a commit too large for one transaction) is waiting for disk
-    /// space, the view includes its writes.
+    /// One job's view of the database. A job is a group commit or a background task. If a `WriteSet` (a commit too
+    /// large for one transaction) is waiting for disk space, the view includes its writes.
     struct View {
         let keyspace: Keyspace
         let source: CancellableSource

@@ -42,9 +42,9 @@ final class LeaderSource: RecordSource {
 
     /// The monotonic time in milliseconds.
     var nowMilliseconds: UInt64 { reader.monotonicMilliseconds }
-    /// How long a group commit may keep taking requests. On the event loop, this drops to 0 at half of
-    /// `maximumEventLoopWork`, so that a series of short requests does not reach that limit and have to run again on
-    /// the worker thread.
+    /// How long a group commit may keep starting requests. On the event loop, this drops to 0 once the work exceeds
+    /// half of `maximumEventLoopWork`. A series of short requests could otherwise reach that limit, and would have to
+    /// run again on the worker thread.
     var budgetMilliseconds: UInt64 { !isOnEventLoop ? 100 : work > Self.maximumEventLoopWork / 2 ? 0 : 10 }
 
     func checkMayContinue(totalWork: Int) throws {

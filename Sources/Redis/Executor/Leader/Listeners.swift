@@ -2,8 +2,9 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// The executor's sessions with the Redis listeners: their subscriptions, and the events that they poll for. Each
-/// listener is identified by its `sender` ID.
+/// The executor's sessions with the Redis listeners: their subscriptions, and the events that they poll for. A listener
+/// is the server on a node that accepts Redis clients and forwards their requests. Each listener is identified by its
+/// `sender` ID.
 final class Listeners {
     /// The position of a request among those that a listener has sent through one `Lane`: the batch number, and the
     /// index in that batch.
@@ -19,7 +20,7 @@ final class Listeners {
         var patternBytes = 0
         /// The position of the last request that changed `topics`.
         var lastAnnouncement: Position = (0, 0)
-        /// The events that the listener has not acknowledged. `acknowledgedCount` is the number of events before them.
+        /// The events that the listener has not acknowledged. `acknowledgedCount` is the number of earlier events.
         var events: [Event] = []
         var acknowledgedCount: UInt64 = 0
         var eventBytes = 0
@@ -77,8 +78,8 @@ final class Listeners {
     /// Whether a listener has more events waiting than its next two polls can return.
     var isCongested: Bool { sessions.contains { $0.eventBytes > 2 * Self.pollReplyBytes } }
 
-    /// Whether `stop` could deliver the remaining events to each listener that has subscribers. A listener that has not
-    /// polled again for a while is probably gone, and is ignored.
+    /// Whether `stop` could deliver the remaining events: each listener with subscribers has an open poll and no queued
+    /// events. A listener that has not polled again within `roundTripMilliseconds` is probably gone, and is ignored.
     func isCaughtUp(now: UInt64) -> Bool {
         sessions.allSatisfy { session in
             guard session.isSubscribed else { return true }
@@ -201,8 +202,8 @@ final class Listeners {
     }
 
     /// Continues the previous leadership's event stream in this session. The session starts with the early events,
-    /// which are the keyspace events since this executor started. They replace the keyspace events that are already
-    /// queued for the session's new subscriptions, because they include those events.
+    /// which are the keyspace events since this executor started. Keyspace events that are already queued in the
+    /// session are removed, because the early events include them.
     private func resume(_ session: Session, after end: EndedLeadership) {
         guard let events = earlyEvents.events else { return }
         session.events = events + session.events.filter { !$0.isKeyspaceEvent }
@@ -241,8 +242,8 @@ final class Listeners {
     }
 
     /// Completes all open polls at the end of the leadership.
-    /// - Parameter end: set if the sessions have all events of the leadership, so that they can resume at the next
-    ///   leader.
+    /// - Parameter end: the ending leadership, from which the listeners can resume at the next leader; `nil` if the
+    ///   sessions may lack some of its events.
     func stop(at end: EndedLeadership?) {
         for session in sessions where end != nil { respond(session, end: end) }
         for session in sessions { session.openPoll.take()?.reply(.rejected(.notLeader(leader: nil))) }

@@ -26,8 +26,9 @@ final class Maintenance {
     /// Starts a job if one is due, and returns whether it did.
     /// - Parameter onRestore: called with the root's record if a restore has changed it.
     func startDueJob(onRestore: @escaping (Bytes?) -> Void) -> Bool {
-        // Skip the restore check while a write set is waiting for disk space: deleting a key that has a pending write
-        // changes the root too, and `WriteSetDriver` detects a restore during that time.
+        // Skip the restore check while a write set is waiting for disk space. During that time, deleting a key that has
+        // a pending write changes the root, which would look like a restore. `WriteSetDriver` detects real restores
+        // meanwhile.
         if restoreDetector.isDue(now: host.now), writeSets.pendingWrites == nil {
             checkForRestore(onRestore)
         } else if replica.isComplete, reclaimSchedule.isDue(now: host.now) {

@@ -23,7 +23,8 @@ final class Notifier {
     private var hasLostExpirations = false
     private var droppedExpirationCount: UInt64 = 0
     /// The database's root record (see `Root`), which holds the settings for keyspace events. It is known after the
-    /// first group commit. Even a listener's report of its subscriptions runs in a group commit.
+    /// first group commit, and therefore once a listener has reported its subscriptions, because that report runs in a
+    /// group commit.
     var root: Bytes? {
         didSet { isRootKnown = true }
     }
@@ -54,8 +55,8 @@ final class Notifier {
         bufferExpirations(host.takeExpirations(tagged: layout.prefix))
     }
 
-    /// Records a gap. Call this if a group commit's outcome is unknown. If it has taken effect, its resent batches get
-    /// their responses without running again, so their events are lost.
+    /// Records a gap. Call this if a group commit's outcome is unknown. If that commit has taken effect, its events are
+    /// lost: the batches that the listeners resend get their stored responses, and do not run again.
     func recordUnknownOutcome() { hasGap = true }
 
     /// Records that expirations were missed. Call this if keys may have expired without the store noticing.
@@ -102,8 +103,8 @@ final class Notifier {
         for expiration in expired { enqueue(expiration, events) }
     }
 
-    /// Delivers the next slice of the backlog. PUBLISH messages do not count towards the slice, and wait only for the
-    /// events before them.
+    /// Delivers the next slice of the backlog. Only keyspace events count towards the slice's size, so a PUBLISH
+    /// message waits only for the keyspace events before it.
     func deliver() {
         if exchange(&hasLostExpirations, with: false), !isRootKnown || ExpiryEvents(root: root, layout: layout) != nil {
             hasGap = true

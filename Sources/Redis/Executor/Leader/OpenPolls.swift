@@ -1,8 +1,8 @@
 import KVOperations
 
 /// Tracks the listeners' polls for events, and rejects those that are not served in time. A poll has to wait while a
-/// job on the worker thread owns the listeners' sessions. A listener whose poll timed out would consider the leader
-/// down, and report that to its Sentinel clients.
+/// job on the worker thread owns the listeners' sessions. Without the rejection, the poll could time out. Its listener
+/// would then consider the leader down, and report that to its Sentinel clients.
 struct OpenPolls {
     private final class Poll {
         let sender: UInt64

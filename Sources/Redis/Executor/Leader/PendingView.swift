@@ -24,8 +24,9 @@ final class PendingView: RecordSource {
     func isPending(_ key: Key) -> Bool { pendingWrite(of: key) != nil }
 
     /// Adjusts a transaction's writes so that the `WriteSetMarker` stays in the root record. A write to the root goes
-    /// into the marker, and the marker records which pending writes are superseded. An uncommitted marker is rewritten
-    /// with every write, so that a delayed transaction cannot commit it afterwards.
+    /// into the marker, and the marker records which pending writes are superseded. If the marker's write set is not
+    /// committed, every transaction that writes also rewrites the marker. That changes the marker's version, so a
+    /// delayed transaction cannot commit the write set afterwards.
     func keepingMarker(in writes: [WriteSet.Write]) throws -> [WriteSet.Write] {
         var marker: WriteSetMarker = try loadRoot().marker
         let nonRootWrites: [WriteSet.Write] = writes.filter { $0.key != layout.rootKey }
@@ -43,7 +44,8 @@ final class PendingView: RecordSource {
 
     func read(_ keys: [Key]) throws -> [Record?] {
         let (rootVersion, marker): (Version, WriteSetMarker) = try loadRoot()
-        // WATCH needs a version that differs from the version of every stored record and of every other write set.
+        // Give pending writes a synthetic version for WATCH. It must differ from the version of every stored record and
+        // from that of every other write set.
         let version: Version = Version(ballot: Ballot(counter: 0, node: NodeID(0)), sequence: marker.id)
         return try zip(keys, base.read(keys)).map { key, record in
             if key == layout.rootKey { return Record(key: key, version: rootVersion, value: marker.visibleRoot) }

@@ -34,7 +34,8 @@ final class PendingWrites {
 
     func write(of key: Key) -> Write? { writes { $0 >= key }.first.flatMap { $0.key == key ? $0 : nil } }
 
-    /// The writes from the first key for which `isReached` returns true, found by binary search.
+    /// The writes that start at the first key for which `isReached` returns true. This is a binary search, so
+    /// `isReached` must also return true for all later keys.
     func writes(from isReached: (Key) -> Bool) -> ArraySlice<Write> {
         var range: Range<Int> = writes.indices
         while !range.isEmpty {

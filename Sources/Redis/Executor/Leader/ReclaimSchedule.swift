@@ -1,8 +1,8 @@
 import KVOperations
 import KVRedisCommands
 
-/// Paces the `Reclaimer`, which deletes garbage records in steps, because each step delays clients. Times are in
-/// milliseconds.
+/// Paces the `Reclaimer`, which deletes garbage records in steps. The pacing is needed because each step delays
+/// clients. Times are in milliseconds.
 struct ReclaimSchedule {
     /// The interval between scans of the task queue while no task is expected. It is long, because even an empty scan
     /// sorts the partition's unflushed writes, and such a scan finds only the tasks that a restore has written.
@@ -19,8 +19,8 @@ struct ReclaimSchedule {
     private var reclaimer = Reclaimer()
     private var dueAt: UInt64 = 0
     private var stepStartedAt: UInt64 = 0
-    /// When the earliest newly written task is due. It is separate from `dueAt`, because a pass through the task queue
-    /// that is in progress may already be past the task's key.
+    /// When the earliest newly written task is due. It is separate from `dueAt`, because the reclaimer's current pass
+    /// through the task queue may already be beyond the task's key.
     private var newTaskDueAt = UInt64.max
     /// The earliest time at which the next step may start.
     private var pausedUntil: UInt64 = 0

@@ -3,7 +3,8 @@ import KVProtocols
 package import KVRedisCommands
 
 /// The Redis service at a partition's leader, during one leadership. It decodes the listeners' messages, and routes
-/// them to one `Executor` for each database in the partition.
+/// them to one `Executor` for each database in the partition. Such a database has a name, and contains the numbered
+/// databases that SELECT chooses from.
 package final class RedisApplication: PartitionApplication {
     package struct Settings: Sendable {
         package var limits = CommandLimits()

@@ -10,8 +10,8 @@ extension ClusterLevel {
 
 /// Runs one request, and applies all of its writes or none.
 struct RequestRunner {
-    /// The divisor of the memory budget for a resent request that was in flight when a leader failed. That leader may
-    /// have run out of memory.
+    /// A resent request that was in flight when a leader failed has its memory budget divided by this number, because
+    /// the request may have made that leader run out of memory.
     private static let resendMemoryDivisor: Int = 8
     /// A resent request with a reduced memory budget (see `resendMemoryDivisor`) gets this multiple of its own size as
     /// additional memory, which covers a record for each of its keys.
@@ -24,11 +24,12 @@ struct RequestRunner {
     let now: UInt64
     /// The keys whose wait queue has changed.
     var changedTargets: [WaitList.Target] = []
-    /// The keys whose wait queue a waiter has left.
+    /// The keys whose wait queue a waiter has left, without blocking again.
     var vacatedTargets: [WaitList.Target] = []
     /// The index of the next request in its batch.
     var requestIndex = 0
-    /// Whether a full disk may still accept *removals*: pops, trims and stream acknowledgements.
+    /// Whether *removals* may run on a full disk. These are pops, trims and stream acknowledgements, which remove data
+    /// but, unlike plain deletes, may have to store records.
     var allowsRemovals = true
     /// Whether the group commit has a removal (a pop, trim or stream acknowledgement) that stores values on a full
     /// disk.
@@ -41,8 +42,8 @@ struct RequestRunner {
     }
 
     /// Runs the request.
-    /// - Returns: the response, and whether the request has written or published anything, so that it must not run
-    ///   twice.
+    /// - Returns: the response, and `hasEffect`: whether the request has written or published anything, in which case
+    ///   it must not run again.
     mutating func run(_ request: Request, from sender: UInt64, in batch: Batch) throws -> (Response, hasEffect: Bool) {
         let records = keyspace.records
         records.beginNextRequest()

@@ -1,8 +1,8 @@
 import KVProtocols
 
 /// Detects that a restore has changed a database's root record, by checking the record's version periodically. A
-/// restore writes over HTTP, so no command would wake the blocked clients or notify the reclaimer of the restored
-/// reclaim tasks. Times are in milliseconds.
+/// restore writes over HTTP and runs no Redis command, so nothing else would wake the blocked clients or notify the
+/// reclaimer of the restored reclaim tasks. Times are in milliseconds.
 struct RestoreDetector {
     private static let checkInterval: UInt64 = 1_000
 

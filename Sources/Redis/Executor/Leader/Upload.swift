@@ -21,8 +21,9 @@ struct Upload {
 
     mutating func add(_ part: MessagePart, from sender: UInt64, now: UInt64) -> Progress {
         if part.index == 0 {
-            // A listener sends reads and writes on separate lanes. A new upload replaces the same lane's previous
-            // upload, which the lane has abandoned. A write also replaces a read, because reads must not block writes.
+            // A listener sends reads and writes on separate lanes. A new upload replaces the one in progress if both
+            // come from the same lane, which has abandoned the older one. A write also replaces any listener's read,
+            // because reads must not block writes. Other new uploads are rejected.
             if let source, source.isRead == part.isReadBatch ? source.sender != sender : part.isReadBatch {
                 return .rejected(.overloaded)
             }

@@ -52,11 +52,11 @@ struct WaitList {
         var isReserved: Bool = false
     }
 
-    /// How many milliseconds a woken client has to retry before it stops holding up other waiters. A client that
-    /// retries later still keeps its ticket.
+    /// How many milliseconds a woken client may take to retry. After that, it stops holding up other waiters. A client
+    /// that retries later still keeps its ticket.
     private static let reservationMilliseconds: UInt64 = 1_000
-    /// The rate limit for removing cancelled waiters with many keys from wait queues, which keeps the event loop
-    /// responsive.
+    /// How many queue entries `cancel` may remove per interval, for waiters with many keys. The limit keeps the event
+    /// loop responsive.
     private static let removalRateLimit: (count: Int, milliseconds: UInt64) = (4_096, 20)
 
     private var waiters: [ID: Waiter] = [:]
@@ -153,7 +153,7 @@ struct WaitList {
         streamExpiryTimes[target] = nil
     }
 
-    /// Wakes the target's first `count` waiters. Returns the waiters that were not already woken.
+    /// Wakes the target's first `count` waiters. Returns those of them that were not already woken.
     mutating func wake(_ target: Target, count: Int, now: UInt64) -> [ID] {
         let indices: [Int] =
             queues[target].map { queue in queue.indices.prefix(count).filter { !queue[$0].isReserved } } ?? []

@@ -3,8 +3,9 @@ import KVProtocols
 import KVRedisCommands
 
 /// Finishes or aborts a `LargeCommit`, or a write set that another leader has left unfinished. A `WriteSet` is applied
-/// in steps, one transaction each; until then, a step is stored in records called parts. While a write set is in
-/// progress, a `WriteSetMarker` replaces the database's root record; the driver runs until the ordinary root is back.
+/// in steps, one transaction each. Until a step is applied, its writes are stored in records called parts. While a
+/// write set is in progress, a `WriteSetMarker` replaces the database's root record; the driver runs until the ordinary
+/// root is back.
 ///
 /// The executor calls `prepare` on the worker thread, submits the returned transaction, and passes the outcome to
 /// `finish`. Times are in milliseconds.
@@ -14,12 +15,14 @@ final class WriteSetDriver {
         case committing(LargeCommit)
         /// The root has to be read.
         case needsRootRead
-        /// A stored part of the write set appears corrupt. A transaction must show whether the part is really corrupt,
-        /// or only this replica's copy of the part.
+        /// A stored part of the write set appears corrupt. A transaction must show whether the committed part is
+        /// corrupt, or only this replica's copy of it. The value is the version of the root record.
         case verifyingCorruption(root: Version)
-        /// The next transaction applies a step, or aborts a write set that is not committed.
+        /// The next transaction applies a step, or aborts a write set that is not committed. The values are the stored
+        /// marker and its version.
         case applying(WriteSetMarker, Version)
-        /// A full disk has rejected the transaction of `applying`.
+        /// A full disk has rejected the transaction that was prepared in the state `applying`. The next `prepare` sets
+        /// `pendingWrites` and moves to `stalled`.
         case rejected(WriteSetMarker)
         /// The driver is waiting for disk space. Until the next attempt, commands run and read the unapplied writes
         /// from `pendingWrites`.
@@ -65,7 +68,8 @@ final class WriteSetDriver {
     func scheduleRootRead(now: UInt64) { (state, pausedUntil, lastProgressAt) = (.needsRootRead, 0, now) }
 
     /// Returns the outcome of the `LargeCommit` once, or `nil` if it is not available. A success is held back while
-    /// `blocksCommands` is true, so that the writes are applied first and HTTP clients see them too.
+    /// `blocksCommands` is true, so that the writes are applied, and visible to HTTP clients, before the Redis clients
+    /// get their replies.
     func takeOutcome() -> Outcome? {
         if case .transacted(true, _) = outcome, blocksCommands { nil } else { outcome.take() }
     }
@@ -130,9 +134,9 @@ final class WriteSetDriver {
 
     private func reset() { (state, writeSet, pendingWrites) = (.idle, nil, nil) }
 
-    /// Reads the root, and prepares the next transaction for the marker that is stored there. The root may be stale.
-    /// This is safe because every transaction compares the root's version, including the commands' transactions after a
-    /// `reset`.
+    /// Reads the root, and prepares the next transaction for the marker that is stored there. The root that is read may
+    /// be stale. This is safe because every transaction compares the root's version. If this method finds no marker and
+    /// calls `reset`, the commands that run next compare that version too.
     private func prepareFromRoot(_ source: any RecordSource, wall: UInt64) throws -> Transaction? {
         guard let root = try source.read([layout.rootKey]).first ?? nil, root.version != corruptRootVersion,
             let marker = root.value.flatMap(WriteSetMarker.init(encoded:))

@@ -51,8 +51,8 @@ extension ByteReader {
         return number
     }
 
-    /// Decodes a command. A newer listener may send commands that this node does not support, which get the usual
-    /// error.
+    /// Decodes a command. A newer listener may send a command that this node does not support. That command is decoded
+    /// as its error reply.
     fileprivate mutating func step(_ version: ProtocolVersion) throws -> Request.Step {
         let arguments = try arguments()
         do {

@@ -11,11 +11,12 @@ struct Batch: Sendable {
         /// A resent batch. It always writes a deduplication record, so that an earlier attempt cannot take effect
         /// afterwards.
         case resent = 2
-        /// A batch for a full disk, which has no space for a deduplication record. It only removes data, and is never
-        /// resent.
+        /// A batch that is sent when the disk is full and has no space for a deduplication record. It only removes
+        /// data, and is never resent.
         case deletes = 3
         /// The first attempt of the batch that follows an abandoned batch. Like a resent batch, it always writes a
-        /// deduplication record, but it never depends on an earlier deduplication record.
+        /// deduplication record, so that the abandoned batch cannot take effect afterwards. Unlike a resent batch, it
+        /// has no earlier attempt, so it does not matter whether an earlier deduplication record has expired.
         case fencing = 4
 
         var alwaysWritesDeduplicationRecord: Bool { self == .resent || self == .fencing }
@@ -40,9 +41,9 @@ struct Poll: Sendable {
     var receivedEventCount: UInt64
     /// The `host:port` at which clients reach the listener.
     var address: String
-    /// Identifies the previous leadership, and is copied from its leader's last `PollReply`. Setting this field
-    /// requests all keyspace events since that leadership ended. The listener repeats the field until it has reported
-    /// its subscriptions.
+    /// The previous leadership, copied from `PollReply.leadershipEnd` in its leader's last reply. Setting this field
+    /// requests all keyspace events since that leadership ended. The listener sets it in every poll until it has
+    /// reported its subscriptions.
     var resumesAfter: EndedLeadership?
 }
 
@@ -62,7 +63,8 @@ struct MessagePart: Sendable {
     var bytes: Bytes
 }
 
-/// A message from a listener to the executor of its database.
+/// A message from a listener, the server on a node that accepts Redis clients, to the executor that runs its database's
+/// commands on the partition's leader.
 struct ListenerMessage: Sendable {
     enum Body: Sendable {
         case batch(Batch)

@@ -13,7 +13,8 @@ package struct Request: Sendable {
             self.arguments = arguments
         }
 
-        /// Creates a call of an internal command, which clients cannot invoke by name.
+        /// Creates a call without looking the command up by name, as for an internal command that clients cannot
+        /// invoke.
         package init(_ command: Command, _ arguments: [Bytes]) {
             self.command = command
             self.arguments = arguments
@@ -94,8 +95,8 @@ package struct Request: Sendable {
         if case .call(let call) = body { call.command.flags.contains(.blocking) } else { false }
     }
 
-    /// Whether the request must be submitted without other requests, because it may take several attempts or needs a
-    /// state without uncommitted writes.
+    /// Whether the request must be submitted without other requests, because it may take several attempts or must not
+    /// see other requests' uncommitted writes.
     package var mustBeSubmittedAlone: Bool {
         switch body {
         case .call(let call): call.command.flags.contains(.blocking) || call.command.flags.contains(.incremental)
@@ -145,7 +146,7 @@ package struct Request: Sendable {
 /// The result of a request. Replies are encoded for the client.
 package enum Response: Hashable, Sendable {
     case reply(Bytes)
-    /// The reply to a transaction that has selected another database.
+    /// The reply to a transaction in which SELECT has switched to another numbered database.
     case selected(Bytes, database: Int)
     case versions([Version?])
     /// Part of the reply to an incremental command, which runs in several group commits. If `elements` is `nil`, the
