@@ -29,7 +29,7 @@ enum StringCommands {
         try context.put(key, entry, event: "set")
         if case .change = options.expiry {
             context.notify(.generic, "expire", key)
-            // Redis stores an already expired key until it notices the expiry, and then emits `expired`.
+            // If the expiry time has already passed, Redis stores the key anyway, and emits `expired` once it notices.
             if entry.expiresAt <= context.now { context.notify(.expired, "expired", key) }
         }
         return previous ?? .ok

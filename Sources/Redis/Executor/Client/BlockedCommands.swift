@@ -6,7 +6,7 @@ final class BlockedCommands {
         var request: Request
         var waiter: Request.Waiter
         var client = ClientIdentity()
-        /// The bytes charged to a read-only token's quota for this command.
+        /// The bytes of this command that count against its read-only token's quota.
         var chargedBytes = 0
         let completion: (Completion) -> Void
         let startedAt: UInt64
@@ -78,8 +78,8 @@ final class BlockedCommands {
         if blocked.attempt == nil { startAttempt(blocked) } else { blocked.hasPendingWakeUp = true }
     }
 
-    /// Switches to a new session with the executor. Commands that blocked in an earlier session are retried, because
-    /// the executor has no record of them in the new session.
+    /// Switches to a new session, which is the executor's state for this listener. Commands that blocked in an earlier
+    /// session are retried, because the executor has no record of them in the new session.
     func begin(session: UInt64) {
         self.session = session
         retry { $0.session != session }
@@ -123,7 +123,8 @@ final class BlockedCommands {
         for blocked in commandsToRetry.sorted(by: { $0.waiter.id < $1.waiter.id }) { startAttempt(blocked) }
     }
 
-    /// Submits the command. A timeout triggers one last attempt, so that the null reply is linearizable like any read.
+    /// Submits the command. A command that times out gets one last attempt, so that its null reply is linearizable like
+    /// any read.
     private func startAttempt(_ blocked: BlockedCommand) {
         let now = messageSender.host.now
         blocked.waiter.isFinalAttempt = now >= blocked.expiresAt ?? .max
@@ -153,8 +154,8 @@ final class BlockedCommands {
             let expiresAt = blocked.expiresAt ?? (timeout == 0 ? .max : blocked.startedAt + min(timeout, 1 << 62))
             (blocked.waiter.ticket, blocked.session, blocked.expiresAt) = (ticket, session, expiresAt)
             nextExpiryAt = min(nextExpiryAt, expiresAt)
-            // Retry if the response is from another session: it may come from the deduplication record of an earlier
-            // leader.
+            // Also retry if the command blocked in another session, because no wake-up would then arrive. Such a
+            // response may come from a deduplication record that an earlier leader wrote.
             if blocked.hasPendingWakeUp || session != self.session { startAttempt(blocked) }
             return
         }

@@ -11,7 +11,8 @@ package protocol ClientHost: AnyObject {
     var clusterLevel: Int { get }
     /// Sends a message to the database's executor. `completion` is called once, after this method has returned.
     func call(_ message: Bytes, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void)
-    /// Calls `DatabaseClient.advance` within this many milliseconds, but not before this method has returned.
+    /// Arranges a call of `DatabaseClient.advance` within this many milliseconds, but not before this method has
+    /// returned.
     func schedule(after milliseconds: UInt64)
 }
 
@@ -28,7 +29,8 @@ package enum Failure: Hashable, Sendable {
     case unsupported
 }
 
-/// The result of a submission: the responses to its first requests (at least one), or the failure of all requests.
+/// The result of a submission: the failure of all its requests, or their responses in order. There is at least one
+/// response, but there may be fewer responses than requests.
 package enum Completion: Hashable, Sendable {
     case responses([Response])
     case failed(Failure)

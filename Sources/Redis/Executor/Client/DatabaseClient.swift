@@ -14,8 +14,8 @@ package final class DatabaseClient {
         package var timeout: UInt64
         /// The maximum value length, which can rise with the cluster level.
         package var maximumValueBytes: Int { valueLimit() }
-        /// The size above which a message is sent in parts. Parts need cluster level 9, so this size exceeds that of
-        /// any message that a leader at level 8 can serve.
+        /// The size above which a message is sent in parts. Parts need cluster level 9. The default is larger than any
+        /// message that a leader at level 8 can serve, so those messages are never divided.
         package var maximumUndividedBytes: Int = 40 << 20
         private let valueLimit: @Sendable () -> Int
 
@@ -50,7 +50,7 @@ package final class DatabaseClient {
     package private(set) lazy var census: KeyCensus = KeyCensus(messageSender) { [unowned self] in
         _ = enqueue([$0], from: ClientIdentity(), $1)
     }
-    /// The database's listeners, as of the last poll; empty if that poll failed.
+    /// All Redis listeners that serve this database, as of the last poll; empty if that poll failed.
     package private(set) var listeners: [ListenerAddress] = []
     /// Called after each poll, when `listeners` is up to date.
     package var onPoll: () -> Void = {}
@@ -64,15 +64,14 @@ package final class DatabaseClient {
     /// The number of events received in each recent session. A poll may reach a deposed leader again, which then
     /// resends the events that were never acknowledged to it.
     private var earlierSessions: [(id: UInt64, receivedEvents: UInt64)] = []
-    /// The point at which the previous leader's leadership ended. Polls ask the next leader for all keyspace events
-    /// since that point. See `Poll.resumesAfter`.
+    /// The point at which the previous leader's leadership ended. Polls ask the leader that succeeds it for all
+    /// keyspace events since that point. See `Poll.resumesAfter`.
     private var resumesAfter: EndedLeadership?
     /// When the next poll is due; `nil` while a poll is outstanding.
     private var nextPollAt: UInt64? = 0
     /// The topics to announce to the executor after the next successful poll.
     private var unannouncedTopics: Set<Topic> = []
-    /// The size of the topics in `unannouncedTopics`. `retriedBytes` is the size of the topics whose announcement is
-    /// being retried.
+    /// The size of the topics in `unannouncedTopics`.
     private var unannouncedBytes: Int = 0
     private var retriedBytes: Int = 0
     private var isStopped = false
@@ -122,7 +121,7 @@ package final class DatabaseClient {
     }
 
     /// The number of a handle's writes that have never been sent and are queued behind other submissions. Cancelling
-    /// the handle keeps these writes from running.
+    /// the handle prevents these writes from running.
     package func queuedWriteCount(of handle: Handle) -> Int {
         guard let submission = handle.submission, !submission.isSent, !writeLane.isNext(submission) else { return 0 }
         return submission.requests.count
@@ -130,7 +129,7 @@ package final class DatabaseClient {
 
     /// Announces the subscriber counts of these topics to the executor, and keeps trying until that succeeds.
     /// - Parameter precedesWrites: makes later writes wait for the announcement, for at most a third of their timeout.
-    /// - Parameter completion: called after the first success or timeout.
+    /// - Parameter completion: called once the first attempt has succeeded or failed. It does not wait for retries.
     package func announce(_ topics: [Topic], precedesWrites: Bool = false, completion: @escaping () -> Void = {}) {
         guard precedesWrites, !topics.isEmpty, !isStopped else {
             return sendAnnouncement(topics[...], completion: completion)
@@ -225,8 +224,9 @@ package final class DatabaseClient {
             session = pollReply.session
             receivedEventCount = earlierSessions.last { $0.id == pollReply.session }?.receivedEvents ?? 0
             blockedCommands.begin(session: session)
-            // Unless it was resumed, the new session has collected no events so far, and the previous session may have
-            // ended with undelivered events.
+            // Subscribers may have missed keyspace events, unless the new session resumes where the previous one ended.
+            // Otherwise it has collected no events so far, and the previous session may have ended with undelivered
+            // events.
             if !pollReply.isResumed { subscriptions.disconnectEventSubscribers(of: subscriptions.topics) }
             sentResumePoint = resumesAfter
             // Announce only the current topics, whose number the quotas limit. Earlier unsubscribes need no
@@ -246,7 +246,8 @@ package final class DatabaseClient {
             switch event {
             case .gap: subscriptions.disconnectEventSubscribers(of: subscriptions.topics)
             case .wake(let waiter): blockedCommands.wake(waiter)
-            // A leader of an older release lets clients publish to Sentinel channels, so drop these messages.
+            // Drop messages on Sentinel channels. They come from a leader of an older release, which lets clients
+            // publish to these channels.
             case .message(let channel, _) where SentinelChannel.contains(channel): break
             case .message(let channel, let message): subscriptions.deliver(message, channel: channel)
             }

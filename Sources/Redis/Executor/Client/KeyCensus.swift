@@ -8,8 +8,9 @@ extension ClusterLevel {
 
 /// Counts a database's keys for INFO, on demand and in the background, so that writes need not maintain a counter.
 ///
-/// All clients of a listener share one count. It runs in steps, which are limited to `costPerMillisecond` on average,
-/// however often clients send INFO. Times are in milliseconds. One unit of cost is the work of listing one key.
+/// All clients of a listener share the results. Counting runs in steps, whose average cost is limited to
+/// `costPerMillisecond`, however often clients send INFO. One unit of cost is the work of listing one key. Times are in
+/// milliseconds.
 package final class KeyCensus {
     typealias Enqueue = (Request, @escaping (Completion) -> Void) -> Void
 
@@ -41,8 +42,8 @@ package final class KeyCensus {
         self.enqueue = enqueue
     }
 
-    /// The key counts of the numbered databases, from the last complete count. Until the first count completes, these
-    /// are its partial results.
+    /// The number of keys in each numbered database (see SELECT), as of the last time that counting finished. Before it
+    /// has ever finished, these are the keys counted so far.
     package var counts: [KeyCount] { lastCounts ?? countInProgress?.counts ?? [] }
 
     /// Starts a count, unless one is in progress or the last result is still cached.
@@ -73,7 +74,7 @@ package final class KeyCensus {
     }
 
     /// Resumes overdue waiters, and starts the next step when it is due. While a step runs, this method sets no timer,
-    /// because the `Lane` that sends the step does.
+    /// because the `Lane` that sends the step already schedules regular calls.
     func advance(now: UInt64) {
         guard let position = countInProgress?.position else { return }
         resumeWaiters(waiters.prefix { now >= $0.until || now < nextStepAt }.count)

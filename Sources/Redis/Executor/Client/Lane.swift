@@ -29,8 +29,8 @@ final class Lane {
         /// Whether the leader has responded to a ping, but not to the batch.
         var isStuck = false
         var hasLostLeader = false
-        /// When the batch should have arrived at the slowest expected transfer rate. Until then, its size may explain
-        /// the lack of a response.
+        /// When the batch should have reached the leader at the slowest expected transfer rate. Before this time, the
+        /// batch's size may explain the lack of a response.
         var transferEndsAt: UInt64 = 0
     }
 
@@ -38,14 +38,14 @@ final class Lane {
     /// leader.
     private static let attemptTimeout: UInt64 = 5_000
     private static let retryDelay: UInt64 = 10
-    /// The delay before resending a batch that a full disk has rejected. Each rejected attempt of a large request adds
-    /// entries to the journals, whose reserved space is meant for deletes.
+    /// The delay before resending a batch that was rejected because a disk is full. Each rejected attempt of a large
+    /// request adds entries to the journals, and so uses up space that is reserved for deletes.
     private static let fullDiskDelay: UInt64 = 500
     private static let pingDelay: UInt64 = 500
     /// How long a read must have been in flight before it is worth cancelling at the leader.
     private static let cancelDelay: UInt64 = 100
-    /// The duration from which a batch is considered slow. The client whose request ran last in a slow batch must yield
-    /// to the other clients.
+    /// A batch that takes at least this long is slow. The client whose request ran last in a slow batch must yield to
+    /// the other clients.
     private static let slowBatchMilliseconds: UInt64 = 250
 
     private let messageSender: MessageSender
@@ -56,7 +56,8 @@ final class Lane {
     private var inFlightBatch: InFlightBatch?
     private var attempt = Attempt()
     private var lastBatchNumber: UInt64 = 0
-    /// Whether an abandoned batch may still be in flight. That batch must not take effect after a later batch.
+    /// Whether a batch that this lane has given up on may still be in flight. That batch must not take effect after a
+    /// later batch.
     private var hasAbandonedBatch = false
     private var pausedUntil: UInt64 = 0
     private var deadlinesCheckedAt: UInt64 = 0
@@ -184,8 +185,8 @@ final class Lane {
             if attempt.hasLostLeader { recordLeaderLoss(current.submissions) }
             resendAfterUnknownOutcome(current)
         case .rejected(.full) where current.mayBeApplied:
-            // The leader runs each resent batch before rejecting it. To the probes of `LeaderProgress`, that looks like
-            // progress, but it must not extend the deadline.
+            // The leader runs each resent batch before rejecting it, which the probes of `LeaderProgress` mistake for
+            // progress. Therefore check the original deadline, not the extended one.
             let isOverdue: Bool = current.submissions.allSatisfy { messageSender.host.now >= $0.finalDeadline }
             if isOverdue { abandon(current) } else { resendAfterUnknownOutcome(current, after: Self.fullDiskDelay) }
         case .rejected where current.mayBeApplied, .unsupported where current.mayBeApplied:
@@ -211,8 +212,9 @@ final class Lane {
     private func recordLeaderLoss(_ submissions: [Submission]) {
         let wasCommitting: Bool = progress.committingAt.map { $0 > attempt.startedAt } ?? false
         for submission in submissions {
-            // From the level `memoryLimitedResends` on, the next leader limits the memory of a resent request. If the
-            // submission has only simple commands, its size then explains why the leader seemed stuck.
+            // From the cluster level `memoryLimitedResends` on, the next leader limits the memory of a resent request.
+            // At those levels, if a submission has only simple commands, attribute the delay to its size instead of
+            // treating the leader as stuck.
             let isDelayExplainedBySize: Bool =
                 messageSender.host.clusterLevel >= ClusterLevel.memoryLimitedResends && submission.hasOnlySimpleCommands
             submission.recordLostLeader(
@@ -245,7 +247,8 @@ final class Lane {
             respondedCount += 1
         }
         queue.requeue(submissions[respondedCount...].filter { !$0.isSuspected })
-        // If the batch was cut short, the last request that ran is the one that filled the executor's group commit.
+        // If the executor ran only part of the batch, the last request that ran is the one that made the group commit
+        // reach its limit.
         let wasSlow = messageSender.host.now >= attempt.startedAt + Self.slowBatchMilliseconds
         if respondedCount > 0, wasSlow || respondedCount < submissions.count {
             queue.recordHeavyClient(submissions[respondedCount - 1].client, wasSlow: wasSlow)

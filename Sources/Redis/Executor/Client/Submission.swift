@@ -1,7 +1,8 @@
 import KVProtocols
 import KVRedisCommands
 
-/// Identifies the client that has sent a submission, so that a `Lane` can let different clients take turns.
+/// Identifies the client that has sent a submission, so that a `Lane` can let different clients take turns. A client is
+/// a connection together with its access token.
 package struct ClientIdentity: Hashable, Sendable {
     let token: String
     let connection: Int
@@ -32,7 +33,7 @@ final class Submission {
 
     private(set) var requests: [Request]
     let client: ClientIdentity
-    /// The submission fails at `deadline` if it is known to have had no effect, and at `finalDeadline` in any case.
+    /// When the submission fails if it is still unfinished and is known to have had no effect.
     let deadline: UInt64
     let finalDeadline: UInt64
     /// Whether the submission has been part of a batch, so that it may have taken effect.
@@ -97,8 +98,9 @@ final class Submission {
     /// Records that a leader disappeared while it was processing this submission.
     /// - Parameter wasStuck: whether the leader had been alive for a while without finishing the batch. That points to
     ///   the batch as the cause, because an ordinary failure is sudden.
-    /// - Parameter wasCommitting: whether the leader was busy with a write set. That explains the wait, and shows that
-    ///   no command was running, so the first such failure does not count against the submission.
+    /// - Parameter wasCommitting: whether the leader was committing a `WriteSet` (writes too large for one
+    ///   transaction). That explains the wait, and shows that no command was running, so the first such failure does
+    ///   not count against the submission.
     func recordLostLeader(wasStuck: Bool, wasCommitting: Bool) {
         if wasCommitting, !exchange(&hasIgnoredLeaderLoss, with: true) { return }
         lostLeaderCount += 1

@@ -2,15 +2,16 @@
 struct SubmissionQueue {
     private static let maximumBatchRequests = 1_000
     private static let maximumBatchBytes = 1 << 20
-    /// The batch sizes after which the next batch waits briefly for more submissions. Clients that have just received a
-    /// reply usually send again, and the disk syncs of a small group commit cost more than its commands.
+    /// If the number of submissions in a write batch is in this range, the next batch *lingers*: it waits briefly for
+    /// more submissions. Clients that have just received a reply usually send again, and the disk syncs of a small
+    /// group commit cost more than its commands.
     private static let lingerBatchSizes = 8...128
     private static let lingerMilliseconds: UInt64 = 2
 
     private var submissions: [Submission] = []
     /// The end of the wait for more submissions: when the queue has `count` submissions, or at the time `until`.
     private var linger = (count: 0, until: UInt64(0))
-    /// The client whose request filled the last batch or made it slow.
+    /// The client whose request made the last batch slow, or made the executor stop before the end of that batch.
     private var heavyClient: (client: ClientIdentity, wasSlow: Bool)?
 
     var isEmpty: Bool { submissions.isEmpty }
@@ -38,8 +39,8 @@ struct SubmissionQueue {
         linger = ((submissions.count + count) * 7 / 8, now + Self.lingerMilliseconds)
     }
 
-    /// Records the client whose request filled the last batch or made it slow. That client will wait behind the other
-    /// clients.
+    /// Records the client whose request made the last batch slow, or made the executor stop before the end of that
+    /// batch. That client will wait behind the other clients.
     mutating func recordHeavyClient(_ client: ClientIdentity, wasSlow: Bool) { heavyClient = (client, wasSlow) }
 
     mutating func takeBatch() -> [Submission] {

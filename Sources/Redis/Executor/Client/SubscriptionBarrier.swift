@@ -1,7 +1,7 @@
 import KVRedisCommands
 
-/// Holds back writes until the executor knows the subscriptions that were made before them. Writes and subscriptions
-/// use different lanes, so a PUBLISH could otherwise overtake a SUBSCRIBE of another connection.
+/// Holds back writes until the executor knows the subscriptions that were made before them. Subscriptions travel in the
+/// `Lane` for reads, so a PUBLISH could otherwise overtake a SUBSCRIBE of another connection.
 final class SubscriptionBarrier {
     /// One announcement of subscriptions to the executor, and the writes that arrived between it and the next
     /// announcement.

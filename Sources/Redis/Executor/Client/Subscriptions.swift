@@ -16,8 +16,8 @@ package final class Subscriptions {
     private var readOnlyQuotas: [String: SubscriptionQuota] = [:]
     private var subscribers: [Topic: [ObjectIdentifier: any Subscriber]] = [:]
     private var patterns: [(name: Bytes, glob: Glob)] = []
-    /// The patterns that have matched a keyspace event. A pattern such as `*` is not listed before its first such
-    /// match, because it may be meant only for other messages.
+    /// The patterns that have matched a keyspace event. Even `*` is added only when it first matches one, because its
+    /// subscribers may want only ordinary published messages.
     private var eventPatterns: Set<Topic> = []
 
     package var channelCount: Int { subscribers.count - patterns.count }
@@ -55,7 +55,7 @@ package final class Subscriptions {
 
     var topics: [Topic] { Array(subscribers.keys) }
 
-    /// Disconnects the subscribers of these topics if the topics carry keyspace events.
+    /// Disconnects the subscribers of those topics in `topics` that carry keyspace events.
     func disconnectEventSubscribers(of topics: some Sequence<Topic>) {
         for topic in topics where Publication.hasEventPrefix(topic.name) || eventPatterns.contains(topic) {
             for subscriber in (subscribers[topic] ?? [:]).values { subscriber.disconnectAfterLostEvents() }

@@ -16,13 +16,13 @@ struct PendingBatch {
     let batch: Batch
     let reply: Reply
     var conflicts = Conflicts()
-    /// Whether a group commit filled up before it reached this batch.
+    /// Whether the batch was selected for a group commit, which reached its limit before the batch could start.
     var isPostponed = false
     private var fullDiskRejections = 0
 
     var isRead: Bool { batch.mode == .reads }
-    /// Whether the batch runs in full-disk mode. Its requests that add data then get an error, so that the disk can
-    /// accept its other requests.
+    /// Whether the batch runs in full-disk mode. In that mode, requests that add data get an error, so that the writes
+    /// of the remaining requests can still be accepted.
     var isForFullDisk: Bool {
         batch.mode == .deletes || batch.mode.alwaysWritesDeduplicationRecord && fullDiskRejections > 0
     }
@@ -60,7 +60,7 @@ struct PendingBatch {
 
 /// The batches that wait at an executor, and the order in which they run. Times are in milliseconds.
 struct BatchQueue {
-    /// The duration from which reads are considered slow. Slow reads are followed by a period in which only writes run.
+    /// Reads that take at least this long are slow. Slow reads are followed by a period in which only writes run.
     private static let slowReadMilliseconds: UInt64 = 200
     private static let maximumReadPause: UInt64 = 500
 
@@ -94,8 +94,8 @@ struct BatchQueue {
 
     mutating func removeAll() -> [PendingBatch] { exchange(&batches, with: []) }
 
-    /// Pauses reads if a write has waited for a slow read. In that case, more writes are queued behind that write at
-    /// its listener, and a second slow read would make them time out.
+    /// Records how long a group commit of reads took, and pauses reads if it was slow and a write has waited for it.
+    /// More writes are then queued behind that write at its listener, and a second slow read would make them time out.
     mutating func recordReads(elapsed duration: UInt64, now: UInt64) {
         guard duration >= Self.slowReadMilliseconds, batches.contains(where: { !$0.isRead }) else { return }
         readsPausedUntil = now + min(duration / 2, Self.maximumReadPause)
@@ -115,8 +115,8 @@ struct BatchQueue {
         let isEligible: (PendingBatch) -> Bool = {
             isReady($0) && $0.isPostponed == hasPostponed && $0.conflicts.count == 0
         }
-        // A transaction on a full disk succeeds only if all of its batches delete, so do not mix those batches with
-        // other writes.
+        // On a full disk, a transaction succeeds only if all of its batches run in full-disk mode, so do not mix those
+        // batches with other writes.
         let isFullDiskGroup = batches.first { !$0.isRead && isEligible($0) }?.isForFullDisk == true
         let isTaken: (PendingBatch) -> Bool = { isEligible($0) && ($0.isRead || $0.isForFullDisk == isFullDiskGroup) }
         let taken = batches.filter(isTaken)

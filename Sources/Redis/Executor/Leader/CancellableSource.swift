@@ -42,7 +42,8 @@ final class CancellableSource: RecordSource {
         return page
     }
 
-    /// Also checks for cancellation with an empty read, which throws on the worker thread once the job is cancelled.
+    /// Throws if the job must stop. To detect cancellation, it makes an empty read, which throws on the worker thread
+    /// once the job is cancelled.
     func checkMayContinue(totalWork: Int) throws {
         try source.checkMayContinue(totalWork: totalWork)
         _ = try workerReader?.read([])

@@ -1,7 +1,7 @@
 import KVRedisCommands
 
 /// The keyspace events since an executor started. They are kept briefly for listeners that switch over from the
-/// previous leader, so that their subscribers miss no events.
+/// previous leader, so that the subscribers of those listeners miss no events.
 struct EarlyEvents {
     /// The events are discarded after `retentionMilliseconds`, or as soon as they exceed `maximumBytes`. A listener
     /// that switches over after that must disconnect the clients that have subscribed to keyspace events.

@@ -1,13 +1,13 @@
 import KVProtocols
 import KVRedisCommands
 
-/// The executor's in-memory state that outlives a group commit. None of it affects safety, so a group commit changes
-/// the state without waiting for its transaction, and a new leader starts with an empty state.
+/// The executor's in-memory state that outlives a group commit. None of it affects safety, so a group commit changes it
+/// before the transaction is known to have succeeded, and a new leader starts with an empty state.
 final class Environment: CommandEnvironment {
     let cursors: CursorTable
     let listeners: Listeners
     var waitList = WaitList()
-    /// Whether the running command has to leave elements for the blocked clients that wait for them.
+    /// Whether the running command must leave a key's elements to the clients that are already blocked on that key.
     var yieldsToWaiters = true
     private let makeEngine: () -> (any ScriptEngine)?
     private(set) lazy var scriptEngine: (any ScriptEngine)? = makeEngine()

@@ -3,8 +3,10 @@ import KVProtocols
 import KVRedisCommands
 
 /// Runs the requests of one Redis database at the leader, during one leadership of the database's partition. The
-/// requests arrive in batches from the listeners, which hold the client connections. One group commit is in progress at
-/// a time, so clients never conflict with each other.
+/// requests arrive in batches from the listeners, which hold the client connections.
+///
+/// A *group commit* runs several batches and commits their writes together. Only one is in progress at a time, so
+/// clients never conflict with each other.
 final class Executor {
     /// The interval between calls of `tick`, in milliseconds.
     private static let tickInterval: UInt64 = 20
@@ -12,8 +14,8 @@ final class Executor {
     /// limit is lifted after this many milliseconds without a write.
     private static let writeIdleTimeout: UInt64 = 60_000
     /// How many milliseconds a new leader waits for listeners to connect before it allows a leadership transfer. A
-    /// listener's keyspace events can continue only from one leader to its direct successor, so the listener must not
-    /// skip this leader.
+    /// listener can resume its keyspace events only at the direct successor of its last leader, so it must reach this
+    /// leader before the next one takes over.
     private static let listenerGracePeriod: UInt64 = 200
     /// How many milliseconds clients wait for a long request on the worker thread. It exceeds every script's time
     /// limit.
@@ -48,7 +50,7 @@ final class Executor {
     private var writesExpectedUntil: UInt64
     private let gracePeriodEndsAt: UInt64
     private var nextTickAt: UInt64 = 0
-    /// Whether a leadership transfer should wait, because it could now make subscribers lose events.
+    /// Whether a leadership transfer should wait, because a transfer at this moment could make subscribers lose events.
     private(set) var delaysLeadershipTransfer = false
 
     init(host: any ApplicationHost, layout: KeyLayout, settings: RedisApplication.Settings, seed: UInt64) {
@@ -109,7 +111,7 @@ final class Executor {
         if runningGroup == nil { notifier.publishExpirations(now: host.now) }
         notifier.deliver()
         environment.listeners.respondToPolls(of: host)
-        // Read these now, because a job may pass the listeners to the worker thread.
+        // Read these before starting jobs, because a job may hand `environment.listeners` over to the worker thread.
         let hasSubscribers = environment.listeners.hasSubscriptions
         let isCaughtUp = environment.listeners.isCaughtUp(now: host.now)
         // Start no jobs while stepping down. A job would be rejected, which wakes blocked clients, and that would keep
@@ -261,17 +263,17 @@ final class Executor {
             }
         }
         if case .transacted(true, _) = outcome {
-            // Replies to reads are sent after the writes of the same group commit are durable, but the reads are
-            // ordered before those writes.
+            // The replies to reads are sent only now that the group commit's writes are durable. The reads still count
+            // as having happened before those writes.
             for (pending, reply) in zip(startedBatches, group.replies) { pending.reply(reply) }
             notifier.collectExpirations(from: host)
             notifier.publishResults(of: group.keyspace, now: host.now)
             notifier.deliver()
             return wake(after: group)
         }
-        // This attempt removed some waiters (blocked clients) from their queues, and they may not retry, so wake other
-        // waiters. After a full-disk rejection, skip the queues in which a waiter has blocked again: the disk would
-        // reject each of that waiter's attempts, so waking it would loop forever.
+        // The group commit removed some waiters (blocked clients) from their queues, and those might never retry, so
+        // wake other waiters. After a full-disk rejection, skip the queues in which a waiter has blocked again: the
+        // disk would reject each of that waiter's attempts, so waking it would loop forever.
         wake((outcome == .rejected(.full) ? group.vacatedTargets : group.changedTargets).map { ($0, 1) })
         for (var pending, requests) in zip(startedBatches, group.requestCounts) {
             switch outcome {
@@ -311,8 +313,8 @@ final class Executor {
     private func beginLargeCommit(_ group: GroupCommit, _ commit: LargeCommit) {
         guard group.keyspace.allowsBlindWrites else {
             // Reject the commit until the replica is known to have every committed record, which is what
-            // `allowsBlindWrites` indicates. A large commit's comparisons run at different times, which is sufficient
-            // only if the commands read a complete replica.
+            // `allowsBlindWrites` indicates. A large commit does not compare all record versions at the same moment,
+            // which is safe only if the commands have read a complete replica.
             runningGroup = nil
             return finish(group, .rejected(.electing), isWrite: false)
         }
@@ -348,8 +350,8 @@ final class Executor {
         var mayHaveWritten = outcome != nil
         if let outcome = writeSets.takeOutcome(), let group = runningGroup {
             (runningGroup, isInLargeCommit) = (nil, false)
-            // The group commit may have written nothing, because its only effect was that a large request blocked
-            // again. Waking all waiters would then repeat that request forever.
+            // The group commit may have written nothing: its only effect may be that a large blocking request has
+            // blocked again. Waking all waiters would then repeat that request forever.
             mayHaveWritten = mayHaveWritten && group.keyspace.records.writtenRecords > 0
             finish(group, outcome, isWrite: group.keyspace.records.writtenRecords > 0)
         }

@@ -54,17 +54,20 @@ final class GroupCommit {
     var hasLargeTransaction: Bool {
         keyspace.records.touchedRecords > 2 * Self.targetRecords || keyspace.records.writtenBytes > 2 * Self.targetBytes
     }
-    /// Whether the transaction's puts are marked as acceptable on a full disk. See `Transaction.isRemoval`.
+    /// Whether the transaction's puts are marked as acceptable on a full disk. That applies to removals (pops, trims
+    /// and stream acknowledgements), and also to the deduplication record of a resent or fencing batch in full-disk
+    /// mode. See `Transaction.isRemoval`.
     var hasRemovals: Bool {
         runner.hasRemovals
             || keyspace.isFullDiskMode && batches.contains(where: \.batch.mode.alwaysWritesDeduplicationRecord)
     }
     /// The keys whose queue of blocked clients has changed.
     var changedTargets: [WaitList.Target] { runner.changedTargets }
-    /// The keys whose queue a blocked client has left.
+    /// The keys on which a client was blocked, and is not blocked any more.
     var vacatedTargets: [WaitList.Target] { runner.vacatedTargets }
 
-    /// Takes over the wait queues that an interrupted group commit has changed.
+    /// Takes over the keys whose queues of blocked clients an interrupted group commit has changed, so that this group
+    /// commit checks them for clients to wake.
     func inherit(_ targets: [WaitList.Target]) { (runner.changedTargets, runner.vacatedTargets) = (targets, targets) }
 
     /// Loads the records that the commands refer to, which saves the worker thread a round trip per record.
@@ -122,7 +125,7 @@ final class GroupCommit {
             if record.batchNumber > batch.number { return .unknown }
             if DeduplicationRecord.mayHaveExpired(batch, now: keyspace.records.now) { return .unknown }
         }
-        // The listener retries until its timeout, and then responds with LOADING.
+        // During a restore, the listener retries the rejected batch until its timeout, and then responds with LOADING.
         if try keyspace.isBeingRestored() { return .rejected(.overloaded) }
         var (output, needsRecord) = (Bytes(), batch.mode.alwaysWritesDeduplicationRecord)
         for (index, request) in batch.requests.prefix(conflicts.requestLimit).enumerated() {
@@ -137,8 +140,9 @@ final class GroupCommit {
                 }
             requestCounts[requestCounts.count - 1] += 1
             hasRunRequest = true
-            // End the batch before a read with a long reply. That reply is not worth storing in the deduplication
-            // record, because the read can run again at the start of the next batch.
+            // If the batch needs a deduplication record, discard a read's long reply and end the batch without that
+            // read. The reply is not worth storing in the record, because the read can run again at the start of the
+            // next batch.
             let maximumReplyBytes: Int = index == 0 ? keyspace.records.limits.storedReplyBytes : Self.targetBytes
             if needsRecord, !hasEffect, response.bytes > maximumReplyBytes { break }
             // A slow batch gets a deduplication record too: the listener may have resent the batch, and the resend must

@@ -20,8 +20,8 @@ final class JobRunner {
 
     init(host: any ApplicationHost) { self.host = host }
 
-    /// Calls `action` once the worker thread is idle, or at `stop`. After `stop`, `action` must not touch the
-    /// environment.
+    /// Calls `action` once the worker thread is idle, or when `stop` is called. In the latter case, the worker thread
+    /// may still be running, so `action` must not touch the executor's `Environment`.
     func whenWorkerIsIdle(_ action: @escaping () -> Void) {
         if state == .offloaded { deferredActions.append(action) } else { action() }
     }
