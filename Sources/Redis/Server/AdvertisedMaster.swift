@@ -1,7 +1,8 @@
 import KVRedisExecutor
 
-/// Tracks which listener Sentinel replies advertise as the master, and the changes that subscribers must be notified
-/// of. The listener learns about the other listeners from its polls of the database's leader.
+/// Tracks which listener (a node's Redis port) the replies to SENTINEL advertise as the master, and the changes that
+/// subscribers must be notified of. Each listener polls the database's leader, which responds with the list of all
+/// listeners.
 ///
 /// Some clients query the master only once and then rely on `+switch-master`. All listeners must therefore agree on the
 /// master. Otherwise, when a client's master failed, the remaining listeners would see no change to announce. Clients

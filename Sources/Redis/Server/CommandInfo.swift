@@ -1,6 +1,6 @@
 import KVRedisCommands
 
-/// Implements the Redis command named COMMAND, from the command table.
+/// Implements the Redis command `COMMAND`, which describes the commands in `CommandTable`.
 enum CommandInfo {
     static func run(_ arguments: [Bytes]) throws -> Reply {
         let all = CommandTable.groups.flatMap(\.commands)

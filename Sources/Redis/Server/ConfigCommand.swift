@@ -6,8 +6,8 @@ import KVRedisExecutor
 /// of the database, so requests for it are forwarded to the leader.
 enum ConfigCommand {
     static func step(_ arguments: [Bytes], _ session: Session, _ listener: Listener) throws -> Request.Step {
-        // Older leaders do not support `notify-keyspace-events`. Until the cluster level includes that setting, it is
-        // not forwarded and is reported as empty.
+        // Older leaders do not support `notify-keyspace-events`. Until the cluster level supports that setting,
+        // requests for it are not forwarded, and its value is reported as empty.
         let forwardsToLeader: Bool = listener.clusterLevel >= ClusterLevel.keyspaceNotifications
         switch (arguments[1].keyword, arguments.count) {
         case ("get", 3...):

@@ -9,8 +9,9 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// If a half-close arrives at least this many milliseconds after the last input, the client has stopped waiting for
-    /// replies. A client that still wants its replies closes its sending side right after its commands.
+    /// If the client closes its sending side at least this many milliseconds after its last input, it is assumed to
+    /// have stopped waiting for replies. A client that still wants its replies closes that side right after its
+    /// commands.
     private static let halfCloseDelay: UInt64 = 500
 
     private(set) var address = ""
@@ -35,19 +36,20 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     /// Whether the connection accepts no more commands, and closes once the remaining replies are sent.
     private var isClosing = false
     private(set) var lastInputAt: UInt64 = 0
-    /// Detects the end of the commands that the client is currently pipelining. It is set after a request has failed
-    /// and during a shutdown, because both act on all of these commands: after a failure the remaining ones are
-    /// rejected, and a shutdown lets them finish.
+    /// Detects the end of the commands that the client is currently pipelining. It is non-`nil` only after a request
+    /// has failed or during a shutdown. A failure rejects the rest of these commands, and a shutdown lets them finish.
     private var pipelineEndDetector: PipelineEndDetector?
-    /// A (P)SUBSCRIBE that is delayed until the executor has received more of the earlier subscription changes. No
-    /// further command is parsed until it has been handled.
+    /// A (P)SUBSCRIBE that is delayed because too many earlier subscription changes have not reached the leader yet. No
+    /// further command is parsed until this one has been handled.
     private var heldCommand: (arguments: [Bytes], bytes: Int, deadline: UInt64)?
 
     init(_ listener: Listener) { self.listener = listener }
 
     var isBlocked: Bool { pipeline?.isBlocked == true }
 
-    /// The buffer sizes for CLIENT LIST. All but `outputPieces` are in bytes.
+    /// The buffer sizes for CLIENT LIST, in bytes: the unparsed input, the input buffer's unused capacity, the queued
+    /// commands and the unsent output. `outputPieces` is the unsent output in units of `OutputQueue.maximumPieceBytes`,
+    /// rounded up.
     var buffers: (input: Int, spareInput: Int, commands: Int, output: Int, outputPieces: Int) {
         let (pipelineBytes, replyBytes): (Int, Int) = (pipeline?.bufferBytes ?? 0, pipeline?.outputBytes ?? 0)
         let pieces: Int = (unsentBytes + replyBytes + OutputQueue.maximumPieceBytes - 1) / OutputQueue.maximumPieceBytes
@@ -119,7 +121,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
 
     func disconnectAfterLostEvents() { listener.drop(self, "the subscriber may have missed keyspace events") }
 
-    /// Enforces the timeouts and token revocation, and resumes a held command. Called periodically.
+    /// Enforces the timeouts and token revocation, and resumes a delayed (P)SUBSCRIBE. Called periodically.
     func performPeriodicChecks(now: UInt64) {
         guard let session else { return }
         if unsentBytes > 0, now >= lastOutputProgressAt + ListenerLimits.stalledOutputTimeout {
@@ -159,7 +161,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     /// Parses and runs as many commands as the limits allow, and sends their replies.
     func advance() {
         guard let pipeline, let session else { return }
-        // The client has closed its side, so it would not receive a popped element.
+        // The client has closed its side, so an element that a blocked command such as BLPOP popped would be lost.
         if hasInputEnded, pipeline.isBlocked { return close() }
         if pipeline.takeNewRejection() { awaitPipelineEnd() }
         var hadOutputSpace: Bool

@@ -11,8 +11,8 @@ struct Credentials {
     private let readOnlyConnectionLimit: ConnectionLimit
     /// The token, in the form of an HTTP `Authorization` header value.
     private var authorization: String?
-    /// The connection's slot in the connection limit for read-only tokens, if it last authenticated with such a token.
-    /// The connection counts towards that limit even after RESET.
+    /// The connection's permit from `readOnlyConnectionLimit`, if it last authenticated with a read-only token. The
+    /// connection counts towards that limit even after RESET.
     private var permit: ConnectionLimit.Permit?
     private(set) var grant: Grant?
     /// Whether the connection has ever authenticated, or does not need to. `logOut` does not reset this.

@@ -31,9 +31,9 @@ struct InfoCommand {
         isSentinel = session.activity.isSentinelClient
     }
 
-    /// Returns the action that replies to INFO. Health checks use INFO too, so the action does not wait for key counts
-    /// while there is no leader. The list of listeners is empty in that case, because the last poll of the leader
-    /// failed.
+    /// Returns the action that replies to INFO. Health checks use INFO too, so the action does not wait for fresh key
+    /// counts while there is no leader. It detects this from an empty list of listeners, which means that the last poll
+    /// of the leader failed.
     func action(version: ProtocolVersion) -> Action {
         guard sections.contains(.keyspace) else { return .reply(reply().encoded(as: version)) }
         return .deferred { finish in

@@ -14,7 +14,7 @@ final class Listener: ClientHost {
     private static let sweepIntervalMilliseconds: Int64 = 500
     /// How many milliseconds a shutdown waits for the pipelines in progress.
     private static let shutdownTimeoutMilliseconds: UInt64 = 5_000
-    /// How long a new connection may take to authenticate before it can lose its slot to another connection.
+    /// How long a new connection may take to authenticate before it can be closed to make room for another connection.
     private static let authenticationGraceMilliseconds: UInt64 = 1_000
 
     var flushAudit: FlushAudit?
@@ -82,8 +82,8 @@ final class Listener: ClientHost {
         sweep()
     }
 
-    /// Starts a graceful shutdown. No further pipeline starts, and each connection closes once its commands have
-    /// received their replies.
+    /// Starts a graceful shutdown. Each connection finishes the commands that its client is currently pipelining, sends
+    /// their replies, and closes.
     func stop() -> EventLoopFuture<Void> {
         isStopping = true
         for connection in connections.values { connection.beginShutdown() }
@@ -266,7 +266,8 @@ final class Listener: ClientHost {
     var wallMilliseconds: UInt64 { Clocks.wallMilliseconds() }
 
     func call(_ message: Bytes, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void) {
-        // Retain `self`, because `DatabaseClient` does not keep its host alive.
+        // Capture `self` (`bound.value.0`) along with `completion` (`bound.value.1`), because `DatabaseClient` does not
+        // keep its host alive.
         let bound = NIOLoopBound((self, completion), eventLoop: loop)
         node.call(at: layout.rootKey, message, timeoutMilliseconds: timeout) { [loop] in
             loop.execute { bound.value.0.client.recordLostLeader() }
@@ -278,7 +279,7 @@ final class Listener: ClientHost {
     func schedule(after milliseconds: UInt64) {
         guard !hasStopped else { return }
         guard milliseconds > 0 else {
-            // This runs after the loop has read all ready sockets, whose commands then share a batch.
+            // This runs after the event loop has read all ready sockets, so that their commands share a batch.
             guard !exchange(&isAdvanceQueued, with: true) else { return }
             return loop.assumeIsolated().execute { [self] in
                 isAdvanceQueued = false

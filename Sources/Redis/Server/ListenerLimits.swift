@@ -26,7 +26,8 @@ package enum ListenerLimits {
     /// - a listener's writes. Writes above the limit are discarded.
     /// - the subscription changes of each `SubscriptionQuota`. Above the limit, new subscriptions wait.
     static let maximumAbandonedBytes: Int = 32 << 20
-    /// How many milliseconds a subscription waits because of `maximumAbandonedBytes` before it is rejected.
+    /// How many milliseconds a (P)SUBSCRIBE may wait for the backlog of subscription changes to fall to
+    /// `maximumAbandonedBytes`. After that, the command is rejected.
     static let subscriptionTimeout: UInt64 = 30_000
 
     /// How far a connection reads and parses ahead of the commands that are running.

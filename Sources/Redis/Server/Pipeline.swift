@@ -15,7 +15,9 @@ enum Action {
     case subscriptionAnnouncement(SubscriptionAnnouncement)
 }
 
-/// Runs a connection's commands in program order, and keeps their replies in that order.
+/// Runs a connection's commands in the order in which they arrived, and keeps their replies in that order. One
+/// `Pipeline` lasts as long as its connection. In contrast, "the client's pipeline" is one series of commands that the
+/// client sends without waiting for replies.
 final class Pipeline {
     /// The approximate memory of a closed connection's session, in bytes.
     private static let sessionBytes: Int = 4 << 10
@@ -32,14 +34,14 @@ final class Pipeline {
     private(set) var isAwaitingResult = false
     /// Whether the request in flight is a blocking command, such as BLPOP.
     private(set) var isBlocked = false
-    /// The number of queued actions up to and including the last request whose result later commands depend on. No
-    /// further command is parsed until this is 0.
+    /// The number of queued actions up to and including the last request whose result can change the session, such as
+    /// WATCH. No further command is parsed until this is 0.
     private var barrierActionCount = 0
     private var subscriptionAnnouncementCount = 0
     /// Whether a write may have taken effect since the connection was last idle.
     private var mayHaveWritten = false
-    /// The encoded error for the rest of a failed pipeline. When a request fails, the later requests that the client
-    /// sent without waiting for its reply fail too.
+    /// The encoded error for the remaining requests of the client's pipeline. When a request fails, the later requests
+    /// that the client sent without waiting for its reply fail too.
     private var rejection: Bytes?
     private var hasNewRejection = false
     private var isReadInFlight = false
@@ -76,7 +78,8 @@ final class Pipeline {
         actions.append(action)
     }
 
-    /// Adds a published message. The message must not overtake the confirmation of its subscription.
+    /// Adds a published message to the output. While subscription announcements are queued, the message is queued
+    /// behind them, so that it cannot overtake the confirmation of its subscription.
     func push(_ message: Bytes) {
         if subscriptionAnnouncementCount > 0 { add(.reply(message)) } else { output.append(message) }
     }
@@ -86,9 +89,10 @@ final class Pipeline {
     /// Returns whether a request has failed since the last call of this method.
     func takeNewRejection() -> Bool { exchange(&hasNewRejection, with: false) }
 
-    /// Detaches the pipeline from its closed connection. Submitted writes still run, as they do when a Redis client
-    /// disconnects without reading. These writes no longer count towards the connections' buffers, so they have a
-    /// separate limit. Without that limit, clients could reconnect and queue more writes.
+    /// Detaches the pipeline from its closed connection. Submitted writes still run, as they do in Redis when a client
+    /// disconnects without reading. They no longer count towards the connections' buffers, so
+    /// `ListenerLimits.maximumAbandonedBytes` limits them instead. Otherwise, clients could keep reconnecting to queue
+    /// more writes.
     func abandon() {
         let size: Int = actionBytes + Self.sessionBytes
         for case .subscriptionAnnouncement(let announcement) in actions { announcement.detach(with: listener.client) }

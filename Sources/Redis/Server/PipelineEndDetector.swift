@@ -1,7 +1,7 @@
-/// Finds the end of the pipeline that a client is sending. The protocol does not mark the end, and an empty socket may
-/// only mean that the rest is still in flight. The connection therefore holds back its replies and waits for a pause in
-/// the input. The client sent any input before that pause without having seen those replies, so this input belongs to
-/// the same pipeline.
+/// Finds the end of a client's pipeline: the commands that it sends without waiting for replies. The protocol does not
+/// mark the end, and an empty socket may only mean that the rest is still in flight. While the detector runs, the
+/// connection therefore holds back its replies and waits for a pause in the input. All input before that pause belongs
+/// to the same pipeline, because the client sent it without having seen those replies.
 ///
 /// The detector counts timer ticks instead of reading a clock, so that a busy event loop is not mistaken for a silent
 /// client.

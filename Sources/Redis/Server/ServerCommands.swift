@@ -14,8 +14,8 @@ enum ServerCommands {
         String(SHA256.hexDigest(Array(String(listener.senderID).utf8)).prefix(40))
     }
 
-    /// The reply to ROLE. A listener that cannot reach a quorum presents itself as a replica without a master, which no
-    /// health check or client accepts.
+    /// The reply to ROLE. A listener that cannot reach a quorum presents itself as a Redis replica without a master, so
+    /// that health checks and clients reject it.
     static func role(_ listener: Listener) -> Reply {
         guard listener.isCutOffFromQuorum else { return .array([.text("master"), .integer(0), .array([])]) }
         return .array([.text("slave"), .text(""), .integer(0), .text("connect"), .integer(-1)])

@@ -3,7 +3,8 @@ import KVRedisExecutor
 
 /// Information about a client, inferred from its connection's commands.
 struct SessionActivity {
-    /// All commands that StackExchange.Redis sends to a Sentinel. To a master, it sends CLIENT and CONFIG first.
+    /// All commands that the StackExchange.Redis client library sends to a Sentinel. When it connects to a master, it
+    /// starts with CLIENT and CONFIG, which are not in this set.
     private static let sentinelCommands: Set<String> = [
         "auth", "hello", "info", "ping", "psubscribe", "punsubscribe", "role", "sentinel", "subscribe", "unsubscribe",
     ]

@@ -23,7 +23,8 @@ struct SubscriptionState {
 
     var count: Int { topics.count }
 
-    /// Whether so many subscription changes have not reached the leader yet that no topics may be added.
+    /// Whether new subscriptions must be rejected, because too many subscription changes have not reached the leader
+    /// yet.
     func isBacklogged(readOnlyTokenName: String?) -> Bool {
         let quota: SubscriptionQuota = client.subscriptions.quota(forReadOnlyToken: readOnlyTokenName)
         return quota.abandonedBytes + client.backlogBytes > ListenerLimits.maximumAbandonedBytes
