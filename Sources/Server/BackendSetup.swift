@@ -102,7 +102,9 @@ struct BackendSetup: Sendable {
     }
 
     /// Opens the backend that holds the data. See `BackendOpening` for retries and errors.
-    /// - Parameter previous: the result of `backendToConvert`.
+    /// - Parameters:
+    ///   - previous: the result of `backendToConvert`.
+    ///   - metadataNames: lists the names of the metadata entries that a conversion must copy.
     /// - Returns: a changer that owns the open backend. It has not started a conversion yet.
     func open(
         in directory: DataDirectory, previous: Selection?, reserveBytes: Int = 0, isController: Bool = false,
@@ -149,8 +151,8 @@ struct BackendSetup: Sendable {
             settings: settings)
     }
 
-    /// Throws if the options have changed and now point to an empty store. After a typo in the options, the node would
-    /// otherwise conclude that its data is lost, and discard its identity.
+    /// Throws if the options have changed and now point to an empty store. Without this check, a typo in the options
+    /// would make the node conclude that its data is lost, and discard its identity.
     private func rejectEmptyStoreIfOptionsChanged(_ backend: any StorageBackend, as configuredBackend: Selection)
         throws(StorageError)
     {
@@ -166,10 +168,12 @@ struct BackendSetup: Sendable {
                 + "data, use `kv backend convert`. If the previous store is lost, \(StorageError.rebuildAdvice)")
     }
 
-    /// Records the data directory as the owner of the store, and rejects a store that has another owner.
+    /// Records the data directory as the owner of the store (the backend's data, which may be outside the directory),
+    /// and rejects a store that has another owner.
     ///
-    /// A node that has run before only checks the owner, because its checkpoint already identifies the directory. If
-    /// its store was wiped, recording the owner would tie the store to data that the node is about to discard.
+    /// A node that has run before only checks the owner, because its checkpoint in the store already identifies the
+    /// directory. If its store was wiped, the node is about to discard the directory's identity, so that identity must
+    /// not be recorded.
     private func claimStore(
         _ backend: any StorageBackend, for directory: DataDirectory, hasRunBefore: Bool, isController: Bool
     )

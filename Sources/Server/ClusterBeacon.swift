@@ -8,9 +8,12 @@ import Synchronization
 /// Forwards a node's heartbeats to the controller, and also sends copies of them to the nodes that might otherwise not
 /// learn that the cluster exists.
 ///
-/// A node without data that receives a copy does not create a second cluster. That node also notifies the founder (the
-/// node that would create a cluster), which the existing cluster may be unable to reach. A node that a recovery has
-/// dropped from the cluster, but that has kept its data, stops serving when it receives a copy.
+/// A node without data that receives such a heartbeat does not create a second cluster. It also notifies the founder
+/// (the node that would create a cluster), which the existing cluster may be unable to reach. A node that a recovery
+/// has dropped from the cluster, but that has kept its data, stops serving when it receives such a heartbeat.
+///
+/// `Heartbeat.isCopy` is unrelated to these copies. It marks a sender that the controller has rejected as a duplicate
+/// of a running node.
 final class ClusterBeacon: ControllerLink {
     /// `minSendInterval`, `maximumReceivers` and the heartbeat timeout together limit the number of copies in flight.
     private static let minSendInterval = Duration.milliseconds(400)
@@ -56,8 +59,8 @@ final class ClusterBeacon: ControllerLink {
     private func receivers(of heartbeat: Heartbeat) -> [NodeInfo] {
         let status: SystemStatus = base.directory.status
         guard let map = status.map, map.system != nil, heartbeat.isCopy != true else { return [] }
-        // Every member contacts the dropped nodes, because a dropped node trusts only the members in the cluster map
-        // that it had before it was dropped.
+        // Every node contacts the dropped nodes, because a dropped node trusts only the nodes in the cluster map that
+        // it had before it was dropped.
         let dropped: [NodeInfo] = map.dropped ?? []
         // If this node joined by invitation and now runs the controller, it also contacts the nodes that are down.
         // Their configuration files do not list this node, so they could not find it.

@@ -35,7 +35,7 @@ final class ControlPlane: Sendable {
         self.cluster = cluster
         self.node = node
         // Determine which node a rolling restart stops after this one. A Kubernetes StatefulSet restarts its pods from
-        // the last to the first, whereas an application that embeds the node may be deployed in any order.
+        // the last to the first, whereas an application that embeds the node (`host`) may be deployed in any order.
         let precedingNodes: [NodeConfiguration] = cluster.nodes.prefix { $0.name != node.name }
         rolloutGate = RolloutGate(
             nextNode: host == nil ? precedingNodes.last?.name : Rollout.anyNode, heartbeatInterval: cluster.heartbeat)
@@ -63,7 +63,8 @@ final class ControlPlane: Sendable {
 
     /// Connects to the node's system partition, and creates the embedded controller if the node has a control port.
     /// Call once, before the node runs.
-    /// - Returns: the control port's service, if any. It must keep running until the node has transferred leadership.
+    /// - Returns: the control port's service, if any. It must keep running until the stopping node has transferred its
+    ///   leadership of the system partition.
     func attach(_ runningNode: Node, security: ServerSecurity, budget: ResourceBudget, logger: Logger) -> [any Service]
     {
         addressBook.attach(runningNode.systemPartition)
@@ -92,7 +93,8 @@ final class ControlPlane: Sendable {
         ]
     }
 
-    /// Persists the embedded controller's latest events. Call before the node transfers leadership.
+    /// Persists the embedded controller's latest events. Call before the node transfers its leadership of the system
+    /// partition.
     func flush() async { await embeddedController.locked { $0 }?.flush() }
 
     /// Runs the embedded controller and its HTTP server. The server has its own event loop, so that the console and

@@ -6,8 +6,9 @@ import KVProtocols
 import KVSecurity
 import Logging
 
-/// Synchronizes the tokens of a separate controller's process with the active controller. This continues after the
-/// separate controller has retired and an embedded controller has become the active one.
+/// Synchronizes the access tokens in a separate controller's process with the active controller. That is normally the
+/// controller in this process. If the cluster has switched to an embedded controller, the tokens are synchronized with
+/// that one over HTTPS.
 struct ControllerTokenSync {
     let controller: Controller
     let security: ServerSecurity

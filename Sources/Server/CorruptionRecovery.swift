@@ -49,9 +49,9 @@ struct CorruptionRecovery {
         return try marker.crashCount() > 0 ? "an earlier process crashed during a backend write" : nil
     }
 
-    /// Resumes the recovery from corruption that an earlier process found. Call before opening the backend, because
-    /// opening may no longer work. Waits only briefly for the other replicas to be complete, because they may be unable
-    /// to become complete until this node has started.
+    /// Throws `RebuildRequired` if an earlier process recorded corruption and the other replicas are complete. Call
+    /// before opening the backend, because opening may no longer work. Waits only briefly for the other replicas,
+    /// because they may be unable to become complete until this node has started.
     /// - Throws: `RebuildRequired`, `StorageError`, `CancellationError`.
     func resume() async throws {
         guard let reason = try recordedCorruptionReason() else { return }

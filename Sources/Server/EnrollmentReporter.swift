@@ -13,7 +13,7 @@ struct EnrollmentReporter: HeartbeatContributor {
     private let peers: KnownPeers
     private let clusterID: SavedIdentifier<UInt64>
     private let nodeName: SavedIdentifier<String>
-    /// The node names in the configuration, and its controller settings as text.
+    /// The node names in the configuration, and its controller settings as JSON.
     private let configured: (nodes: Set<String>, settings: String)
     private let logger: Logger
 
@@ -56,9 +56,9 @@ struct EnrollmentReporter: HeartbeatContributor {
             return
         }
         access?.receive(reply.tokens)
-        // A revocation from an unverified node only suspends a token. End these suspensions only when the active
-        // controller accepts this node outside a recovery. During a recovery, the controller may not have the other
-        // nodes' revocations yet.
+        // When a node that is not known to belong to the cluster revokes a token, the token is only suspended. End
+        // these suspensions only when the active controller accepts this node (`isRelay` is unset) outside a recovery
+        // (there is no `fence`). During a recovery, the controller may not have the other nodes' revocations yet.
         if reply.verdict == .welcome, reply.isRelay != true, reply.fence == nil { access?.endSuspensions() }
         if reply.audited == true, let batch = heartbeat.audit { audit.removeDelivered(batch) }
         do {

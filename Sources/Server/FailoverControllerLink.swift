@@ -5,8 +5,8 @@ import KVProtocols
 /// Sends each heartbeat to the presumed controller, and to the other candidates if the first attempt fails or is slow.
 struct FailoverControllerLink: ControllerLink {
     private static let tickInterval = Duration.milliseconds(100)
-    /// The number of ticks between retries of the other candidates while one candidate hangs. Another candidate may
-    /// have become the active controller in that time.
+    /// While an attempt is pending, the other candidates are tried again at this interval, in ticks. One of them may
+    /// have become the active controller in the meantime.
     private static let ticksPerRetry = 5
     /// No attempt begins after this many ticks, so that the next heartbeat can carry fresh data.
     private static let maximumTicks = 20

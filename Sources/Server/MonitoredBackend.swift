@@ -4,9 +4,9 @@ import KVStorage
 import KVSystem
 import Synchronization
 
-/// Wraps a node's backend, and detects when the backend as a whole is corrupt. A single corrupt record is not enough:
-/// that record makes point reads fail and is repaired from another replica, but it never makes a scan, a batch or the
-/// statistics fail.
+/// Wraps a node's backend, and detects when the backend as a whole is corrupt. Only a corruption error from a scan, a
+/// batch or the statistics counts. A single corrupt record never causes such an error: it makes only point reads fail,
+/// and is repaired from another replica.
 final class MonitoredBackend: StorageBackend {
     /// After this many crashes during writes, the backend becomes read-only. Each restart replays the journal, so the
     /// same write would otherwise crash the node forever.

@@ -59,8 +59,8 @@ package struct NodeAssembly: Service {
 
     // MARK: Lifecycle
 
-    /// Serves until the `ServerOwner` stops the node. The node moves its data aside and continues as a new member in
-    /// two cases: the controller has replaced the node, or its data is corrupt and the other replicas are complete.
+    /// Serves until the `ServerOwner` stops the node. The node moves its data aside and rejoins as a new node in two
+    /// cases: the controller has replaced the node, or its data is corrupt and the other replicas are complete.
     /// - Throws: `StorageError`, `HTTPServerError` or `PeerNetworkError` if the node cannot start or continue.
     package func run() async throws {
         while true {
@@ -125,7 +125,8 @@ package struct NodeAssembly: Service {
         try await body(OpenedStorage(directory: directory, backend: backend, changer: changer))
     }
 
-    /// Closes the backend. If the node started, it has already closed the backend and reported any failure.
+    /// Closes the backend. A node that started has already closed it and reported any failure, so a failure here is
+    /// only logged.
     private func close(_ changer: BackendChanger) {
         changer.stop()
         do { try changer.backend.close() } catch {

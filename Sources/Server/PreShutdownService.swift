@@ -17,8 +17,8 @@ struct PreShutdownService: Service {
 /// Makes the process exit without a clean shutdown when it receives a second SIGTERM or SIGINT. The next start recovers
 /// the acknowledged writes from the journal.
 enum ForcedExit {
-    /// Signals within this interval of the first one belong to the same stop request: a supervisor signals the whole
-    /// process group, and `kv up` signals the process too.
+    /// Signals within this interval of the first one belong to the same stop request. One request can arrive twice,
+    /// because a supervisor signals the whole process group, and `kv up` also signals each process that it started.
     private static let debounceInterval = Duration.milliseconds(250)
 
     /// Exits the process on the second signal. Returns when the task is cancelled.

@@ -4,8 +4,9 @@ import KVReplication
 import KVStorage
 
 extension Reserves {
-    /// Derives the disk space that a node reserves for a full disk from the size limits in the configuration. Uses the
-    /// highest limits of all nodes, because a node may hold a replica of data that any other node accepts.
+    /// Derives the disk space that a node reserves so that it can keep working when the disk is full. Uses the highest
+    /// size limits in the configurations of all nodes, because a node may hold a replica of data that any other node
+    /// accepts.
     init(_ nodes: [NodeConfiguration]) {
         let hasRedis = nodes.contains { !$0.redis.isEmpty }
         self.init(

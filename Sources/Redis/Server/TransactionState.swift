@@ -66,8 +66,9 @@ struct TransactionState {
         }
     }
 
-    /// The request body for EXEC; `nil` if a WATCH has failed.
-    /// - Parameter respond: returns the step for a command that the listener handles.
+    /// Returns the request body for EXEC, or `nil` if a WATCH has failed.
+    /// - Parameter respond: returns the step for a queued command that the listener handles itself, because it has no
+    ///   `handler` for the executor to run.
     func makeRequestBody(respond: (Request.Call) -> Request.Step) throws -> Request.Body? {
         guard !hasFailed else {
             throw CommandError(code: "EXECABORT", "Transaction discarded because of previous errors.")
