@@ -17,7 +17,8 @@ struct ListBackends: AsyncParsableCommand {
         completion: .file(extensions: ["so"]))
     var library: String?
 
-    /// One backend type. `options` also includes the options that have no declaration.
+    /// One backend type. `options` has the names of all its options. `declarations` has the type, default and meaning
+    /// of those that declare them.
     struct Entry {
         let type: String
         let summary: String

@@ -82,8 +82,8 @@ struct Lock: AsyncParsableCommand {
     private func run(_ child: GuardedCommand, under lock: HeldLock) async throws -> kv_watchdog_result {
         let result: Result<kv_watchdog_result, any Error>
         do { result = .success(try await child.run(under: lock, on: Self.executor)) } catch { result = .failure(error) }
-        // `kv` may have been paused past the lock's deadline after the command had finished in time. In that case, an
-        // expired key does not mean that the command lost the lock.
+        // The command may have finished in time, and this process may then have been suspended past the lock's
+        // deadline. After the deadline, `.notOwner` therefore does not mean that the command lost the lock.
         let isBeforeDeadline = ContinuousClock.now < lock.deadline
         switch await lock.release() {
         case .released: break

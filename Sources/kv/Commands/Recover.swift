@@ -89,7 +89,7 @@ struct Recover: AsyncParsableCommand {
         (document.done ? resultLines(document) : planLines(document)).forEach(Output.line)
     }
 
-    /// The nodes that the operator named, each list with the name of its query parameter.
+    /// The nodes of `--restored`, `--include` and `--exclude`, as pairs of a query parameter's name and the node names.
     private var nodeLists: [(String, [String])] {
         [("restored", restored), ("include", include), ("exclude", exclude)]
     }
@@ -132,7 +132,7 @@ struct Recover: AsyncParsableCommand {
                     + "until you have restored it, because the restore would undo their deletes")
         }
         if let assumption = document.assumption { lines.append(assumption) }
-        // Leave out the step that applies the plan, because the last line shows it.
+        // Leave out the step that applies the plan (`.areStopped`), because `closingLines` ends with that command.
         let alternatives: [String] =
             document.advice?.filter { $0.when != .areStopped }.flatMap { $0.lines(for: target) } ?? []
         return lines.map { Terminal.printable($0) } + alternatives

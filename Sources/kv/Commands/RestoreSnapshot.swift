@@ -77,8 +77,8 @@ struct RestoreSnapshot: AsyncParsableCommand {
         let cluster = try await RestoreTarget(target, temporaryDirectory: temporaryDirectory)
         let source = try RestoreSource(input, temporaryDirectory: temporaryDirectory)
         let selection = try partitions.map { try PartitionSelection($0, of: cluster.backupSupport?.partitions) }
-        // By default, a restore that is limited to a prefix or to some partitions leaves the tokens unchanged, because
-        // restoring some keys should not change who has access.
+        // Without `--tokens`, a restore that is limited by `--prefix` or `--partitions` acts like `--no-tokens`,
+        // because restoring some keys should not change who has access.
         let tokenPlan = try await SnapshotTokens(target).plan(
             source.head.tokens, tokensFlag: tokens ?? (prefix ?? partitions).map { _ in false })
         let restore = Restore(

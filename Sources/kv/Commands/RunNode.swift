@@ -127,8 +127,8 @@ struct RunNode: AsyncParsableCommand {
         ).run()
     }
 
-    /// Returns the command-line options for those of the node's listeners that differ from the defaults of
-    /// `kv node --join`, so that a replacement node gets the same listeners.
+    /// Returns the command-line options that give a replacement node the same listeners as this node. Omits the
+    /// listeners that match the defaults of `kv node --join`.
     private static func listenerOptions(of node: NodeConfiguration) -> [String] {
         let candidates: [(option: String, address: NetworkAddress?, standard: Int?)] = [
             ("--listen", node.listen, 8001), ("--peer-listen", node.peerListen, 9001),

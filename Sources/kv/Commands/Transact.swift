@@ -125,7 +125,8 @@ struct Transact: AsyncParsableCommand {
         }
     }
 
-    /// The value that was read, the result of an increment, or the version of a write. Empty if the key has no value.
+    /// Returns the value that was read, the result of an increment, or the version that a put created. Returns no bytes
+    /// for a delete, or for a read of an absent key.
     private static func bytes(of result: BatchResultsDocument.Result) -> [UInt8] {
         if result.op == "delete" { return [] }
         let version = result.version ?? ""

@@ -67,8 +67,9 @@ struct Upgrade: AsyncParsableCommand {
             try await refreshLeaderHints(client)
             let upgrade = try await client.fetchDocument("/upgrade", as: UpgradeDocument.self)
             // A node that reports no level runs a binary of cluster level 5, which closes its clients' connections at
-            // shutdown, even during a request. The controller therefore rejects the node's heartbeats, which makes the
-            // node respond with 503, and its clients switch to other nodes. Wait until that happens.
+            // shutdown, even during a request. After a hand-over request, the controller therefore rejects such a
+            // node's heartbeats. The node then responds with 503, and its clients switch to other nodes. Wait until the
+            // node fails requests.
             if upgrade.waitingFor.contains(name),
                 try await client.fetchDocument(nodePath, as: NodeDocument.self).level == nil
             {
