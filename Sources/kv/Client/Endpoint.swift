@@ -8,7 +8,8 @@ import KVDocuments
 /// for a leader until the request's timeout. It does not contact other nodes, because their addresses may be
 /// unreachable from the user's machine.
 struct Endpoint: Sendable {
-    /// `http://host:port`, without a trailing slash; the original text if it is not a valid address.
+    /// The address as `http://host:port` or `https://host:port`, followed by its path if it has one, without a trailing
+    /// slash. If the address is invalid, this is the original text.
     let url: String
     private(set) var timeout: Duration
     /// The expected cluster ID. It is set if the address was discovered instead of given by the user, so that a server

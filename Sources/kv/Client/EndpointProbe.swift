@@ -19,8 +19,8 @@ struct EndpointProbe: Sendable {
     /// Whether there is more than one endpoint. A single endpoint is probed only if the request needs a particular
     /// server, or if the URL has a path that must be checked.
     let hasAlternatives: Bool
-    /// The default controller's URL, if the user gave no endpoints. Every other endpoint is then a guessed address, and
-    /// is accepted only if it is a node of this controller.
+    /// The default controller's URL; `nil` if the user gave endpoints. If it is set, every other endpoint is a guessed
+    /// address, and is accepted only if it is a node of the default cluster.
     let defaultControllerURL: String?
 
     func resolve(_ endpoint: Endpoint) async -> Result<Endpoint, CommandFailure> {
@@ -70,8 +70,8 @@ struct EndpointProbe: Sendable {
         return endpoint
     }
 
-    /// Whether the endpoint is a node of the default cluster with an embedded controller, where each node reports its
-    /// own control port as the controller.
+    /// Whether the endpoint is a node of the default cluster, and that cluster's controller is embedded. Such a node
+    /// reports its own control port as the controller's URL.
     private func isInDefaultEmbeddedCluster(
         _ endpoint: Endpoint, _ health: ServerHealth
     ) async throws(CommandFailure) -> Bool {

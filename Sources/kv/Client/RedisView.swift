@@ -9,8 +9,9 @@ enum RedisView {
     #if Redis
     private static let maximumElementsInLine = 3
     private static let maximumAttempts = 3
-    /// The number of bytes after which no more pages (the records that hold a collection's elements) are read. A limit
-    /// is needed because long elements have their own records.
+    /// The number of bytes after which no more pages (the records that hold a collection's elements) are read. The
+    /// limit is needed because even a few elements can be large: long elements have their own records, which are read
+    /// like pages.
     private static let maximumTotalPageBytes = 8 << 20
 
     /// Returns a one-line description: the type, the element count, and the first elements that are stored in the

@@ -44,8 +44,8 @@ enum ValueSource: Hashable {
         }
     }
 
-    /// Reads the value from standard input, if it was omitted from the command line. Empty input is rejected, so that
-    /// `kv put KEY $UNSET` in a script does not erase the value.
+    /// Reads the value from standard input, if it was omitted from the command line. Empty input is rejected, so that a
+    /// script that runs `kv put KEY $VALUE` with an unset variable does not erase the key's value.
     static func readOmittedValue(from descriptor: Int32 = STDIN_FILENO) throws -> [UInt8] {
         let bytes = isatty(descriptor) == 1 ? [] : try read(descriptor, "standard input")
         guard !bytes.isEmpty else {

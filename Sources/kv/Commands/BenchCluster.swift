@@ -60,7 +60,7 @@ struct BenchCluster: AsyncParsableCommand {
         if let warning = Build.benchmarkWarning { Output.note("warning: \(warning)") }
         let result = try await measure(plan)
         let report = LoadReport(result)
-        // The failure names come from servers, so they are escaped.
+        // The report contains error names that come from the servers, so its control characters are escaped.
         Terminal.write(Array(Terminal.printable(report.text, keepingNewlines: true).utf8))
         if let json { try Bench.write(report.json(), to: json) }
         if let html { try Bench.write(Data(report.html.utf8), to: html) }

@@ -46,8 +46,8 @@ struct CompactBackend: AsyncParsableCommand {
     private func compact(_ name: String, _ client: CommandClient) async throws {
         let path = "/nodes/\(name.percentEncoded)"
         let before = try await client.fetchDocument(path, as: NodeDocument.self)
-        // Until the node has sent a heartbeat, the controller does not know its last backend change (a compaction or
-        // conversion). That change could later be mistaken for this compaction.
+        // Until the node has sent a heartbeat, the controller does not know the node's last backend change (a
+        // compaction or conversion). That earlier change could then be mistaken for this compaction.
         guard before.lastHeartbeatMsAgo != nil else {
             throw CommandFailure(.error, "\(name) is not up; `kv status` shows how to bring it back")
         }

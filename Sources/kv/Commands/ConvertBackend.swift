@@ -150,7 +150,7 @@ struct BackendLocation {
         -> StorageConversion.Place
     {
         // The directory records its plugin library, but the user must still name the library. This command may run as
-        // root, which must not run code that the directory's owner has chosen.
+        // root, and must not then load a library that the directory's owner has chosen.
         guard type != "plugin" || options[BackendFactory.libraryOption] != nil else {
             throw CommandFailure(
                 .error,

@@ -16,8 +16,8 @@ struct Export: AsyncParsableCommand {
             database: it is read as of one moment, with the internal records that an import needs.
             """)
 
-    /// The size of the largest value that is exported as text; larger values use base64. With JSON escapes, a larger
-    /// value could exceed the entry size limit of `kv import`.
+    /// The size of the largest value that is exported as text; larger values use base64. As text with JSON escapes, a
+    /// larger value could exceed the entry size limit of `kv import`.
     private static let maximumTextValueBytes = 16 << 20
 
     @OptionGroup var target: TargetOptions

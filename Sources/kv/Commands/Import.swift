@@ -63,7 +63,8 @@ struct Import: AsyncParsableCommand {
             leaseTTLMilliseconds: leaseTTL.map { UInt64($0.milliseconds) })
         let reader: KeyReader = KeyReader(target)
         let client: CommandClient = reader.client
-        // Send one request without retries first, so that a wrong address is not retried like an outage.
+        // Send one request without retries first, so that a wrong address fails immediately instead of being retried as
+        // if the cluster were down.
         _ = try await client.request(.get, "/whoami")
         let writer = ImportWriter(store: try await client.makeStoreClient(), overwrites: overwrite, isDryRun: dryRun)
         let report = ImportReport(isDryRun: dryRun)

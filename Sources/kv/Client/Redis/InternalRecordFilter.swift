@@ -30,7 +30,8 @@ struct InternalRecordFilter: Sendable {
         guard let name = KeyReader.key(of: cursor).flatMap({ RedisRecordName($0) }), name.isUnmistakablyInternal,
             let section = name.section
         else { return cursor }
-        // Generated names start with a hexadecimal digit, so "g" sorts after all of them.
+        // After the section's prefix, the key of an internal record continues with a hexadecimal digit, so "g" sorts
+        // after all of them.
         return KeyReader.cursor(after: name.database + section.rawValue + "g")
     }
 

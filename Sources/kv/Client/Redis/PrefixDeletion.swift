@@ -81,8 +81,8 @@ struct PrefixDeletion {
         }
     }
 
-    /// Throws if a large collection or a page remains. A collection that was written during the delete may have lost
-    /// its pages or its head record.
+    /// Throws if a large collection, or a page record that holds part of one, remains. A collection that was written
+    /// during the delete may have lost its pages or its head record (the record under the collection's own key).
     private func requireNoCollections(in database: String) async throws {
         var hasLeftovers: Bool = try await databases.hasCollectionPages(database)
         try await databases.forEachLargeCollection(database, after: RedisDatabases.endOfInternalRecords(database)) {

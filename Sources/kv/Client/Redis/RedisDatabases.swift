@@ -3,8 +3,9 @@ import KVDocuments
 
 /// Finds Redis databases by their records, because the HTTP API has no notion of them.
 struct RedisDatabases: Sendable {
-    /// How many bytes of each value a listing returns. This covers the header of a collection's head record, unless the
-    /// Redis key was too long for a record's key. The value then starts with the full Redis key.
+    /// How many bytes of each value a listing returns. This is enough for the header of a collection's head record (the
+    /// record under the collection's own key). The exception is a Redis key that was too long for a record's key: its
+    /// value starts with the full Redis key.
     private static let previewBytes: Int = 64
 
     let reader: KeyReader

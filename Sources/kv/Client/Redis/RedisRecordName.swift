@@ -32,7 +32,7 @@ struct RedisRecordName: Hashable, Sendable {
         afterHashTag = key[(name.endIndex + 1)...]
     }
 
-    /// Whether the prefix can cover a whole database.
+    /// Whether the prefix can match all records of a database: it is empty, a hash tag, or the start of a hash tag.
     static func mayCoverDatabases(_ prefix: String) -> Bool {
         if let name = RedisRecordName(prefix) { return name.afterHashTag.isEmpty }
         return prefix.isEmpty

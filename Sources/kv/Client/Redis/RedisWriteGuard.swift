@@ -25,8 +25,8 @@ struct RedisWriteGuard: Sendable {
 
     /// Throws if a write to the key would corrupt a Redis database or leak pages.
     /// - Parameters:
-    ///   - value: the new value. It must not be a collection's head record, because the copy would share its pages with
-    ///     the original.
+    ///   - value: the new value. It must not be a large collection's head record (the record that links to the
+    ///     collection's pages), because the copy would share those pages with the original.
     ///   - replaces: whether the write can replace or delete the current value, or make it expire.
     func checkWrite(_ key: String, value: [UInt8] = [], replaces: Bool = true) async throws {
         try await rejectInternalRecord(key)
@@ -42,9 +42,10 @@ struct RedisWriteGuard: Sendable {
         }
     }
 
-    /// Deletes a collection that has pages, and writes a task that makes the database's leader delete those pages.
-    /// - Returns: `false` if the key is not such a collection or has another version, in which case nothing was
-    ///   deleted.
+    /// Deletes a collection that has pages, and writes a reclaim task, which makes the database's leader delete those
+    /// pages.
+    /// - Returns: `false` if the key is not such a collection or its version is not `version`, in which case nothing
+    ///   was deleted.
     func deleteLargeCollection(_ key: String, ifVersion version: String? = nil) async throws -> Bool {
         guard RedisRecordName(key)?.spacePrefix != nil else { return false }
         let deadline: ContinuousClock.Instant = .now + .milliseconds(reader.target.timeoutMilliseconds)
