@@ -5,11 +5,12 @@ import KVServer
 import KVSystem
 import Synchronization
 
-/// A child process that runs this binary.
+/// A child process, typically another instance of this binary.
 ///
 /// The child's standard input is a pipe whose other end only the parent holds. No matter how the parent exits, the
-/// child sees end of file and stops cleanly. The child has its own process group, so that Ctrl-C in the terminal
-/// reaches only the parent, which then stops its children in order.
+/// child sees end of file. A child that was started with `--stop-on-end-of-input` then stops cleanly, and one started
+/// with `ParentWatch.flag` exits abruptly. The child has its own process group, so that Ctrl-C in the terminal reaches
+/// only the parent, which then stops its children in order.
 final class ChildProcess: Sendable {
     /// How a process exited.
     enum Termination: Hashable, Sendable, CustomStringConvertible {
@@ -93,8 +94,8 @@ final class ChildProcess: Sendable {
         }
     }
 
-    /// Sends SIGTERM but keeps standard input open, because a child with a `ParentWatch` exits abruptly when its input
-    /// closes.
+    /// Sends SIGTERM but keeps standard input open, because a child that was started with `ParentWatch.flag` exits
+    /// abruptly when its input closes.
     func terminate() { send(SIGTERM) }
 
     /// Sends SIGKILL.

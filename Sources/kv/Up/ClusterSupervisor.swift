@@ -53,7 +53,8 @@ final class ClusterSupervisor: Service {
     func run() async throws {
         try await cancelWhenGracefulShutdown { [self] in
             guard let controller else { return try await runNodes() }
-            // The stream signals that all nodes have exited, by ending. Only then is the controller stopped.
+            // The stream carries no values. It ends when all nodes have exited, and only then is the controller
+            // stopped.
             let (nodesExited, nodesExitedContinuation) = AsyncStream<Never>.makeStream()
             try await withThrowingTaskGroup(of: Void.self) { group in
                 group.addTask { [self] in

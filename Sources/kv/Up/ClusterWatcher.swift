@@ -93,7 +93,8 @@ final class ClusterWatcher: Sendable {
         for line in RedisHints.lines(of: cluster) { Output.note(line) }
     }
 
-    /// Whether the supervisor has already printed that this node's process has exited.
+    /// Whether `node` is one of the supervised nodes and has no running process. The supervisor prints each exit
+    /// itself, so the controller's reports about such a node are not printed.
     private func hasExited(_ node: String?) -> Bool {
         node.map { name in processes[name] == nil && cluster.nodes.contains { $0.name == name } } ?? false
     }

@@ -5,7 +5,8 @@ import KVSystem
 final class InstanceLock {
     private let lock: FileLock
 
-    /// - Parameter path: a file that is created next to the controller's data directory and holds the process ID.
+    /// - Parameter path: the lock file, which holds the process ID. It is created next to the controller's data
+    ///   directory, or the first node's if the controller is embedded.
     /// - Throws: `CommandFailure` that names the process holding the lock.
     init(path: String) throws(CommandFailure) {
         try LogFile.createParents(of: path)

@@ -19,8 +19,8 @@ struct ProcessSupervisor: Sendable {
     let spec: ProcessSpec
     let executable: String
     let restartsOnFailure: Bool
-    /// Returns whether the cluster has ever been healthy. Before the cluster is first healthy, a process that cannot
-    /// run fails the whole command, because the configuration is most likely wrong.
+    /// Returns whether the cluster has ever been healthy. Before the cluster is first healthy, a failure of this
+    /// process ends `kv up` with an error, because the configuration is most likely wrong.
     let wasHealthy: @Sendable () -> Bool
     /// Prints a message about the process, or a line of its output, to the terminal.
     let printLine: @Sendable (String) -> Void
@@ -67,7 +67,8 @@ struct ProcessSupervisor: Sendable {
     }
 
     private func reportUncleanStop(_ termination: ChildProcess.Termination) {
-        // A process that is still starting has nothing to shut down, so the signal simply terminates it.
+        // An exit by SIGTERM counts as clean: the signal simply terminates a process that is still starting, and such a
+        // process has nothing to shut down.
         guard termination != .status(0), termination != .signal(SIGTERM) else { return }
         printLine("did not stop cleanly: it \(termination)")
     }

@@ -2,8 +2,8 @@ import FoundationEssentials
 import KVClient
 import KVDocuments
 
-/// Reads over HTTP the state of the node that `kv backend verify` runs. The waiting methods have no timeout, so the
-/// caller must enforce a deadline.
+/// An HTTP client for the health and metrics of the node that `kv backend verify` runs. The waiting methods have no
+/// timeout, so the caller must enforce a deadline.
 struct NodeProbe: Sendable {
     static let pollInterval = Duration.milliseconds(20)
 
@@ -30,7 +30,7 @@ struct NodeProbe: Sendable {
         }
     }
 
-    /// Returns when the backend has received all writes.
+    /// Returns when the node has flushed all buffered writes (its overlay) to the backend.
     func waitUntilFlushed() async throws {
         while true {
             try await checkHealth()

@@ -18,7 +18,9 @@ final class NodeUnderTest {
     /// The node's process; `nil` before the start and after a requested exit.
     private var child: ChildProcess?
 
-    /// - Parameter directory: an existing directory for the configuration and the data.
+    /// - Parameters:
+    ///   - backend: the type and options of the backend to test.
+    ///   - directory: an existing directory for the configuration and the data.
     init(_ backend: CompareCandidate, in directory: String) throws {
         let (client, peer, control) = (try ReservedPort(), try ReservedPort(), try ReservedPort())
         ports = [client, peer, control]
@@ -79,7 +81,7 @@ final class NodeUnderTest {
     }
 
     /// Kills the node after a failure, so that its log is complete and its files can be removed.
-    /// - Returns: how the node exited; `nil` if this call caused the exit.
+    /// - Returns: how the node exited; `nil` if it exited by SIGKILL, as this call intends, or if there was no process.
     func killAfterFailure() async throws -> ChildProcess.Termination? {
         child?.forceKill()
         let termination = try await awaitExit()

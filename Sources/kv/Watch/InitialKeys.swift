@@ -27,7 +27,8 @@ struct InitialKeys {
         listedVersions[Array(change.key.utf8)].map { $0 >= change.version } ?? false
     }
 
-    /// Passes each key to `show` as a put event. Waits for unavailable partitions instead of omitting their keys.
+    /// Passes each key to `show` as a put event. If a partition is unavailable, waits until it is available again
+    /// instead of omitting its keys.
     mutating func list(_ show: (EventParser.Event) -> Void) async throws {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
