@@ -6,8 +6,8 @@ import Logging
 /// The memory and the open files that one server may use.
 struct ResourceBudget: Sendable {
     /// The divisors that an embedded node applies to the machine's memory and open file limit, because its host
-    /// application and other nodes need the rest. With the usual limit of 1,024 files, an HTTP port still allows more
-    /// connections than `minimumStreams`.
+    /// application and other nodes need the rest. Even after the usual limit of 1,024 files is divided, an HTTP port
+    /// allows more connections than `minimumStreams`.
     private static let sharedProcessDivisors = (memory: 4, files: 2)
     private static let preferredHTTPConnections = 4_096
     private static let preferredRedisConnections = 16_384
@@ -68,8 +68,8 @@ struct ResourceBudget: Sendable {
             max(openFileLimit / 4, openFileLimit - Self.preferredHTTPConnections - Self.reservedDescriptorCount))
     }
 
-    /// The number of file descriptors that are left after every listener has reached its connection limit. The
-    /// additional connections that `httpLimits` allows for watches are not subtracted.
+    /// The number of file descriptors that are left when every listener is at its connection limit. `httpLimits` turns
+    /// some of them into additional connections for watches.
     private var spareDescriptorCount: Int {
         let controlPortDescriptors: Int =
             (components.httpPorts - 1) * (maximumHTTPConnections + maximumHTTPConnections / 2)
@@ -80,7 +80,8 @@ struct ResourceBudget: Sendable {
     }
 
     /// A node's limit on open watches. If `configured` exceeds `maximumUnadjustedStreams`, it is reduced to fit the
-    /// machine: watches may use the spare file descriptors, and at most a quarter of the port's ordinary connections.
+    /// machine's memory and file descriptors. Watches may then use all spare file descriptors, plus a quarter of
+    /// `maximumHTTPConnections`.
     func maximumWatches(configured: Int) -> Int {
         guard configured > Self.maximumUnadjustedStreams else { return configured }
         let machineLimit: Int = min(

@@ -16,8 +16,8 @@ final class RolloutGate: HeartbeatContributor {
     }
 
     private let rollout: Rollout
-    /// How long the controller must report no obstacle before the gate opens. The other nodes' reports may predate this
-    /// process, so every node needs time to report again.
+    /// How long the controller must report no obstacle before the gate opens. The controller may be relying on
+    /// heartbeats that other nodes sent before this node restarted, so every node needs time to send a new one.
     private let confirmationPeriod: Duration
     private let state: Mutex<State> = Mutex(State())
 

@@ -19,8 +19,8 @@ package final class SavedIdentifier<Value: LosslessStringConvertible & Equatable
         return value
     }
 
-    /// Saves the value. Accesses the disk once per distinct value, so that a full or slow disk does not delay every
-    /// heartbeat.
+    /// Saves the value. Does nothing if the previous call had the same value, even if that call failed, so that a full
+    /// or slow disk does not delay every heartbeat.
     func saveIfChanged(_ value: Value) throws(StorageError) {
         guard lastValue.locked({ $0 }) != value else { return }
         lastValue.locked { $0 = value }

@@ -36,8 +36,8 @@ public struct Server: Sendable {
 
     /// The built-in backends and the application's own.
     package static func backends(adding factories: [BackendFactory]) throws(Failure) -> [BackendFactory] {
-        // An application's own `rocksdb` backend takes precedence over the built-in one. This keeps applications
-        // working that registered that type before it was built in.
+        // An application's own `rocksdb` backend takes precedence over the built-in one. Some applications registered
+        // that type before it was built in, and they must keep working.
         let hasOwnRocksDB = factories.contains { $0.type == "rocksdb" }
         let builtIn = BackendRegistry.standard.filter { !hasOwnRocksDB || $0.type != "rocksdb" }
         let all = builtIn + factories.map { FolderMarker.guarding($0) }

@@ -18,7 +18,8 @@ enum ServerProcess {
 
     /// Runs `core` and `listeners` until `owner` stops them. Shutdown has three steps: it runs `leave` while everything
     /// keeps running, then stops `listeners`, so that requests in progress get their responses, and then stops `core`.
-    /// If the server runs in a dedicated process, a second signal makes the process exit.
+    /// If the server runs in a dedicated process, a second stop signal makes the process exit without finishing these
+    /// steps.
     /// - Parameter core: runs the node's replication core, or the controller.
     static func run(
         core: @escaping @Sendable () async throws -> Void, listeners: [any Service], security: ServerSecurity,

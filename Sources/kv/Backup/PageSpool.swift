@@ -2,11 +2,11 @@ import KVEssentials
 import KVProtocols
 import KVSnapshot
 
-/// Buffers the pages of one partition until its scan is complete: the first 32 MiB in memory, and the rest in a
-/// temporary file.
+/// Buffers the backup pages (batches of records) of one partition until its scan is complete: the first 32 MiB in
+/// memory, and the rest in a temporary file.
 ///
-/// Pages that were written to a pipe cannot be retracted if the scan has to restart, and a slow pipe must not delay the
-/// scan.
+/// The snapshot's output may be a pipe. Pages that were written to a pipe cannot be retracted if the scan has to
+/// restart, and a slow pipe must not delay the scan.
 final class PageSpool {
     private static let memoryLimitBytes = 32 << 20
 

@@ -53,8 +53,8 @@ struct SnapshotTokens {
 
     init(_ target: TargetOptions) { self.target = target }
 
-    /// Fetches the cluster's tokens. Returns `nil` without security or without an admin token. If the controller does
-    /// not provide the tokens, prints a warning and returns `nil`.
+    /// Fetches the cluster's tokens. Returns `nil` if the cluster does not use tokens, or `KV_TOKEN` is not an admin
+    /// token. If the controller does not provide the tokens, prints a warning and returns `nil`.
     func fetch() async -> TokenLedger? {
         do {
             return try await isAdministrator() == true ? try await ClusterTokens(target).backup() : nil
@@ -111,7 +111,7 @@ struct SnapshotTokens {
             changes: changes.isEmpty ? "keep earlier revocations" : changes.joined(separator: "; "))
     }
 
-    /// Whether `KV_TOKEN` is an admin token; `nil` in a cluster without security.
+    /// Whether `KV_TOKEN` is an admin token; `nil` if `KV_TOKEN` is not set, or the cluster does not use tokens.
     private func isAdministrator() async throws -> Bool? {
         guard TargetOptions.environmentVariable("KV_TOKEN") != nil else { return nil }
         let grant: PermissionsDocument = try await target.client().fetchDocument(

@@ -67,7 +67,8 @@ struct TargetOptions: ParsableArguments {
 
     /// The endpoints that the user specified, or else the endpoints of the default local cluster.
     var endpoints: [Endpoint] {
-        // The default local cluster has no tokens, and a token must not be sent to a guessed port.
+        // With a token, do not try the guessed node ports: a token must not be sent to a guessed port, and the default
+        // local cluster has no tokens anyway.
         let triesNodes = Self.environmentVariable("KV_TOKEN") == nil
         return (urls ?? [Self.defaultURL] + (triesNodes ? Self.defaultNodeURLs : [])).map(endpoint)
     }

@@ -71,9 +71,9 @@ final class CommandClient: Sendable {
         }
     }
 
-    /// Returns a client for bulk writes, which sends each request to the key's leader. The endpoints that are not
-    /// selected become its fallbacks. An endpoint whose address is only a guessed default, or whose URL has a path, is
-    /// included only if it passes the probe.
+    /// Returns a client for bulk writes, which sends each request to the key's leader. Its fallbacks are the endpoints
+    /// other than the selected one. An endpoint whose address is only a guessed default, or whose URL has a path,
+    /// becomes a fallback only if it passes the probe.
     func makeStoreClient() async throws(CommandFailure) -> StoreClient {
         let selected = try await select(excluding: [])
         guard endpoints.count > 1 else { return try selected.server.makeStoreClient(fallbacks: []) }
@@ -128,8 +128,8 @@ final class CommandClient: Sendable {
     }
 
     /// Tries the endpoints one at a time. Each attempt gets the whole timeout, because cutting a write short would make
-    /// its outcome unknown. To bound the total time, no further attempt starts once the timeout has elapsed. That still
-    /// allows failover from a node without a quorum, because such a node rejects a write before the timeout.
+    /// its outcome unknown. To bound the total time, no further attempt starts once the timeout has elapsed since this
+    /// call began. A node without a quorum rejects a write sooner than that, so failover from such a node still works.
     private func withFailover<Value>(
         isWrite: Bool, _ attempt: (Endpoint) async throws(CommandFailure) -> Value
     ) async throws(CommandFailure) -> Value {

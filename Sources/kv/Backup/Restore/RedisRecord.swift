@@ -7,8 +7,8 @@ import KVRedisCommands
 /// Classifies a record whose key has a form that Redis databases use. See docs/maintainers/redis-internals.md.
 struct RedisRecord {
     enum Role {
-        /// The record that maps each Redis database number (as in `SELECT`) to its key prefix. During a restore, a
-        /// marker that pauses the database replaces it.
+        /// The record that maps each number that `SELECT` accepts to a key space (a key prefix within the database).
+        /// During a restore, this record is replaced by a marker that pauses the database.
         case root
         /// The last batch of writes from one Redis listener, with its replies. It keeps a resent batch from running
         /// twice.

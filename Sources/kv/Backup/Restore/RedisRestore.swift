@@ -29,7 +29,8 @@ final class RedisRestore {
 
     static func displayName(_ database: String) -> String { "the Redis database \(database.dropFirst().dropLast())" }
 
-    /// Registers a record that exists in the target. Call it for each record that `--replace` covers.
+    /// Takes a record that exists in the target into account in `databases`. With `--replace`, call it for each Redis
+    /// record of the target that the restore covers.
     func add(stored record: RedisRecord) { databases[record.database, default: .init()].add(record) }
 
     /// Whether the record belongs to a Redis database that is being restored without a pause. A client or the
@@ -102,8 +103,8 @@ final class RedisRestore {
         guard target.hasFullRestoreLevel, !pause.marker.isEmpty else { return }
         let names: [String] = databases.filter { isFullyInScope($0) && ($1.isCertainlyRedis || mode == .replace) }.keys
             .sorted()
-        // Require free space first. The pause marker can be written even to a full disk, but without `--replace` the
-        // restore deletes nothing to free space, so it could never finish and end the pause.
+        // Without `--replace`, require free space first. The pause marker can be written even to a full disk, but such
+        // a restore deletes nothing to free space, so the database would stay paused.
         for name in names where mode != .replace {
             try await target.requireSpace(inPartitionOf: RedisRecord.rootKey(of: name))
         }
@@ -127,8 +128,8 @@ final class RedisRestore {
     /// Resumes the paused databases by writing the snapshot's root records, except for the databases in `corrupt`.
     /// - Returns: a message for each database that is not restored.
     func resumeAll(except corrupt: Set<String>) async throws -> [String] {
-        // Keep a corrupt database paused only if it certainly belongs to Redis. Otherwise, its keys may belong to HTTP
-        // clients and only look like a database, so the marker is removed.
+        // Keep a corrupt database paused only if it certainly belongs to Redis. Remove the marker from any other,
+        // because its keys may belong to HTTP clients and only look like those of a Redis database.
         let stillPaused: Set<String> = pausedDatabases.filter {
             corrupt.contains($0) && databases[$0]?.isCertainlyRedis == true
         }
@@ -146,7 +147,9 @@ final class RedisRestore {
     private func isFullyInScope(_ database: String) -> Bool { database.utf8.starts(with: survey.keyPrefix) }
 
     /// Returns an error if the target's database cannot be merged with the snapshot. Redis keys that are stored as a
-    /// single record can be merged like ordinary keys. All other records must be absent or equal to the snapshot's.
+    /// single record can be merged like ordinary keys. The root record and the records with the role `structure` must
+    /// either be absent from the target or equal the snapshot's.
+    /// - Parameter root: the database's root record in the target.
     private func conflict(in name: String, root: ImportEntry?) async throws -> CommandFailure? {
         let remedy: String =
             "To return it to the snapshot, use --replace --prefix '\(name)'. To restore other keys, pass their --prefix"

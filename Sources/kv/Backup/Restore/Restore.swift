@@ -68,8 +68,8 @@ final class Restore {
     }
 
     /// Performs the restore.
-    /// - Parameter above: a ballot counter (the first component of a version). The new versions must exceed it, as well
-    ///   as the versions in the snapshot.
+    /// - Parameter above: a ballot counter (the first component of a version). The target's new versions must exceed
+    ///   both this counter and the versions in the snapshot.
     func run(above: UInt64?) async throws {
         var floor = try RestoreFloor(
             target, above: max(above ?? 0, source.head.counter ?? 0), isRequired: above != nil,
@@ -184,8 +184,8 @@ final class Restore {
                 "warning: shortened the TTL of \(counted(counts.shortenedTTLs, "key")) to 100 years; longer ones need "
                     + "cluster level \(RestoreTarget.fullRestoreLevel)")
         }
-        // If a restore of lost partitions has skipped a Redis database, report the restore as interrupted, so that
-        // `kv status` keeps reminding the operator to restore the partitions.
+        // If a restore of lost partitions has skipped a Redis database, report the restore as interrupted instead of
+        // failed, so that `kv status` keeps reminding the operator to restore the partitions.
         let failureOutcome: AuditRecord.Outcome =
             survey.expectsNewerWrites(mode) && !skippedDatabases.isEmpty ? .interrupted : .failed
         await reportOutcome(

@@ -23,7 +23,8 @@ struct RestoreFloor {
     /// Whether the cluster has recorded the start of the restore.
     private(set) var isStartRecorded: Bool = false
 
-    /// If the versions cannot be raised, throws if `isRequired` is set, and otherwise prints a warning.
+    /// Checks whether the cluster and the token allow raising versions. If not, throws if `isRequired` is set, and
+    /// otherwise prints a warning.
     /// - Parameters:
     ///   - originalClusterCounter: a ballot counter of the original cluster, which may be higher than any in the
     ///     snapshot's records.
@@ -91,8 +92,8 @@ struct RestoreFloor {
         currentFloor = newFloor
     }
 
-    /// Records the start of the restore in the cluster, without raising versions. Servers recognize the start by the
-    /// request for partition 0, even if they reject that request.
+    /// Records the start of the restore in the cluster's audit trail, without raising versions. A server records the
+    /// start when it receives a version floor request for partition 0, even if it rejects that request.
     private mutating func recordStart() async {
         guard !isStartRecorded else { return }
         isStartRecorded = true
@@ -110,8 +111,9 @@ struct RestoreFloor {
         }
     }
 
-    /// Raises one partition's versions, and concurrently probes for a full disk. Without the probe, a request on a full
-    /// disk would fail only after every node had tried it, and would not report the cause.
+    /// Raises one partition's versions, and concurrently probes for a full disk. Without the probe, a full disk would
+    /// make the version floor request fail only after every node had tried it, with an error that does not name the
+    /// cause.
     private static func raise(_ partition: Int, to counter: UInt64, _ target: RestoreTarget, auditQuery: String = "")
         async throws
     {
@@ -129,7 +131,8 @@ struct RestoreFloor {
         }
     }
 
-    /// Sends the request with retries. It is idempotent, so an unknown outcome can be retried too.
+    /// Sends one partition's version floor request, with retries. The request is idempotent, so an unknown outcome can
+    /// be retried too.
     private static func requestFloor(_ partition: Int, _ counter: UInt64, _ client: CommandClient, auditQuery: String)
         async throws
     {

@@ -134,8 +134,8 @@ struct RestoreTarget: Sendable {
                 guard error.kind == .conflict else { throw error }
             }
         }
-        // Try a short timeout first, because the client keeps retrying until its timeout if the node's disk is full.
-        // Then use the normal timeout, which a slow link may need.
+        // Try a short timeout first, because `StoreClient` keeps retrying until its timeout if the node's disk is full.
+        // After another transient failure, try again with the normal timeout, which a slow link may need.
         do { try await send(through: store.withTimeout(min(store.timeout, .seconds(1)))) } catch {
             guard CommandFailure(error).isTransient, !CommandFailure(error).isDiskFull else { throw error }
             try await send(through: store)

@@ -56,8 +56,8 @@ final class RestoreWriter {
         bar.show("restoring", UInt64(counts.processedCount), of: redis == nil ? 0 : survey.recordCount)
     }
 
-    /// Writes the deduplication records of Redis listeners that the target does not have. An existing record is never
-    /// replaced, because reverting it could make the leader apply a resent batch twice.
+    /// Writes each deduplication record of a Redis listener, unless the target already has that record. An existing
+    /// record is never replaced, because reverting it could make the leader apply a resent batch twice.
     private func write(deduplicationRecords entries: [ImportEntry]) async throws {
         let nonOverwritingWriter = ImportWriter(
             store: writer.store, overwrites: false, isDryRun: false, purpose: .restoring,
@@ -96,8 +96,8 @@ final class RestoreWriter {
         survey.index.ignore(entry.key)
         guard let record = RedisRecord(entry) else { return }
         if record.role == .structure { counts.corruptDatabases.insert(record.database) }
-        // Remove the key from the index, so that `--replace` deletes it from the target. Its old value may refer to
-        // pages that are about to be deleted.
+        // If the write was rejected, remove the key from the index, so that `--replace` deletes the key from the
+        // target. The key's old value may refer to collection pages that are about to be deleted.
         if mode == .replace, !outcome.failures.isEmpty { survey.index.remove(entry.key) }
     }
 }

@@ -7,7 +7,7 @@ struct SnapshotIndex {
     enum Comparison {
         /// A key of the target matches the snapshot, has another value or expiry, or is not in the snapshot.
         case same, different, extra
-        /// The key has already been reported, or may change legitimately.
+        /// The key is not compared, because a problem with it has already been reported, or it may change legitimately.
         case ignored
     }
 
@@ -52,7 +52,8 @@ struct SnapshotIndex {
         return hasSameExpiry && item.valueHash == Self.hash(stored.value) ? .same : .different
     }
 
-    /// The number of keys that the scan has not found, including those that are about to expire.
+    /// The number of keys that the scan has not found. Unlike `missingCount`, it includes ignored keys and keys that
+    /// are about to expire.
     var unseenCount: Int { itemsByKeyHash.values.count { $0.lastScan != currentScan } }
 
     func missingCount(now: UInt64) -> Int { itemsByKeyHash.values.count { isMissing($0, now: now) } }

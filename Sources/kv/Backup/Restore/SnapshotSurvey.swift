@@ -53,15 +53,16 @@ final class SnapshotSurvey {
         ]
     }
 
-    /// Whether the target is expected to have writes that are newer than the snapshot. After lost partitions have been
-    /// recovered, clients can write to them before and during their restore, and the restore keeps those writes.
+    /// Whether the target is expected to have writes that are newer than the snapshot. That is the case when
+    /// `--partitions` restores lost partitions and keeps existing keys: once the partitions are available again,
+    /// clients can write to them before and during the restore.
     func expectsNewerWrites(_ mode: RestoreMode) -> Bool { mode == .keep && partitions != nil }
 
     private func isSelected(_ key: Key) -> Bool { key.hasPrefix(keyPrefix) && partitions?.contains(key) != false }
 
-    /// The longest common prefix of all live keys; `nil` if there are no such keys. Without `--replace`, the restore
-    /// lists only this prefix in the target, because any token that may write all these keys may also list their common
-    /// prefix.
+    /// The longest common prefix of the live keys to restore; `nil` if there are no such keys. Without `--replace`, the
+    /// restore lists only this prefix in the target, because any token that may write all these keys may also list
+    /// their common prefix.
     var commonPrefix: [UInt8]? {
         guard var bytes = commonPrefixBytes else { return nil }
         while !isUTF8(bytes) { bytes.removeLast() }
