@@ -27,8 +27,8 @@ struct SlotBuffer {
 
     var isFull: Bool { storage.count - freeBlocks.count * Self.blockSize >= Self.capacityBytes }
 
-    /// Whether the slot has enough entries to be flushed as one transaction. A transaction is limited to 128 keys and
-    /// 1 MiB.
+    /// Whether the slot has enough entries to be sent as one transaction. The thresholds keep the entries within a
+    /// transaction's limits of 128 keys and 1 MiB.
     func isFull(_ slot: Int) -> Bool { chains[slot].entryCount >= 128 || chains[slot].byteCount >= 128 << 10 }
 
     mutating func add(_ entry: ImportEntry, to slot: Int) {

@@ -3,11 +3,12 @@ import KVProtocols
 /// The command for which an `ImportWriter` writes. It determines how failed writes are retried and reported.
 enum WritePurpose {
     case importing
-    /// A snapshot restore. A restore that overwrites keys also rewrites unchanged values, which gives them new
+    /// A snapshot restore. If it overwrites keys, it also writes those whose values are unchanged, which gives them new
     /// versions.
     case restoring
 
-    /// How long a restore waits for disk space. The space of the keys that it deletes is freed within a few flushes.
+    /// How long a restore waits for disk space. When a restore deletes keys, the nodes free their space within a few
+    /// flushes of the journal to the backend.
     static let freeSpaceTimeout = Duration.seconds(12)
 
     /// Turns a rejection for lack of space into a permanent failure of the restore.
@@ -23,9 +24,9 @@ enum WritePurpose {
 
     var retryTimeout: Duration { self == .importing ? .seconds(30) : .seconds(60) }
 
-    /// Runs `attempt`, and repeats it after temporary failures.
-    /// - Parameter key: the key that a failure message names.
-    /// - Throws: the last failure, with the command's message and exit code.
+    /// Runs `attempt`, and repeats it after transient failures.
+    /// - Parameter key: the key to mention in a failure message.
+    /// - Throws: the last failure, with the message and exit code that suit an import or a restore.
     func run<Response>(at key: Key, _ retry: Retry, _ attempt: () async throws -> Response) async throws -> Response {
         if self == .restoring { return try await restore(key, retry, attempt) }
         do {

@@ -19,7 +19,8 @@ struct ClusterProbe: Sendable {
     let server: Endpoint
 
     /// Probes all nodes concurrently.
-    /// - Throws: if the token may not write, because that is not a problem of the nodes.
+    /// - Throws: `CommandFailure` if the access token lacks permission to write. That is not a fault of a node, so it
+    ///   is not recorded in the report.
     func run() async throws -> ProbeReport {
         try await withThrowingTaskGroup(of: ProbeReport.Row.self) { group in
             for node in map.nodes {

@@ -18,8 +18,8 @@ enum NodeSelfReports {
             }
             return await group.reduce(into: []) { if let report = $1 { $0.append(report) } }
         }
-        // If no URL was specified, the endpoints are default ports, which may belong to another cluster. In that case,
-        // keep only the nodes whose controller has the default URL.
+        // If no URL was specified, the endpoints use the default local ports, where nodes of another cluster may be
+        // listening. In that case, keep only the nodes whose controller has the default URL.
         let lines: [String] = reports.filter { target.urls != nil || $0.controller == TargetOptions.defaultURL }.map {
             let summary: String =
                 "  \($0.node): \($0.verdict), connected to \($0.peers.connected) of \($0.peers.total) peers"

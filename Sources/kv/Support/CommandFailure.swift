@@ -26,8 +26,8 @@ struct CommandFailure: Error, Hashable {
     var code: Code
     /// The message to print; empty if everything was already printed.
     var message: String
-    /// Whether the same request may succeed shortly, because no server responded or a server rejected it temporarily. A
-    /// write may still have taken effect; `code` shows whether its outcome is unknown.
+    /// Whether the same request may succeed shortly, because no server responded or a server rejected it temporarily.
+    /// Even after a transient failure, a write may have taken effect; `code` shows whether its outcome is unknown.
     var isTransient = false
     /// Whether a write was never sent, or the server confirmed that it was not applied. Only then may the write be
     /// resent.

@@ -12,13 +12,14 @@ struct ConfigurationOptions: ParsableArguments {
         completion: .file(extensions: ["json"]))
     var config: String?
 
-    /// The environment variables of the client, `kv lock` and the build, which a server ignores.
+    /// The environment variables that belong to the client, to `kv lock` or to the build. A server ignores them instead
+    /// of reporting them as unknown settings.
     private static let clientVariables = [
         "KV_URL", "KV_CA", "KV_TOKEN", "KV_FENCING_TOKEN", "KV_LOCK_OWNER", "KV_COMMIT",
     ]
 
-    /// Returns the settings that override those in the configuration file. They come from the environment, and callers
-    /// add their flags.
+    /// Returns the settings from the environment, which override those in the configuration file. Callers add the
+    /// overrides from their own command-line flags.
     func overrides() -> Overrides {
         Overrides(environment: ProcessInfo.processInfo.environment, alsoKnown: ConfigurationOptions.clientVariables)
     }
@@ -26,7 +27,9 @@ struct ConfigurationOptions: ParsableArguments {
     /// The path of the configuration file, if one was specified.
     func path(_ overrides: Overrides) -> String? { config ?? overrides.file }
 
-    /// Reads and validates the file, or the built-in configuration if there is no file.
+    /// Reads and validates the file, or the built-in configuration if no file was specified.
+    /// - Parameter warnsOfUnusedFile: whether to warn if `./cluster.json` exists but the built-in configuration is
+    ///   used.
     /// - Throws: `ConfigurationProblems`, which lists all problems together.
     func load(_ overrides: Overrides, warnsOfUnusedFile: Bool = true) throws(ConfigurationProblems)
         -> ClusterConfiguration
@@ -67,8 +70,8 @@ struct ServerOptions: ParsableArguments {
     @Flag(help: "Shut down gracefully when standard input closes. Used by `kv up`.")
     var stopOnEndOfInput = false
 
-    /// Loads the configuration. Processes started by `kv up` omit the warning about the built-in configuration, which
-    /// `kv up` has already printed.
+    /// Loads the configuration. A process started by `kv up`, which sets `stopOnEndOfInput`, omits the warning about
+    /// using the built-in configuration, because `kv up` has already printed it.
     func load(_ overrides: Overrides) throws(ConfigurationProblems) -> ClusterConfiguration {
         try configuration.load(overrides, warnsOfUnusedFile: !stopOnEndOfInput)
     }

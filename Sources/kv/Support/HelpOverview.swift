@@ -1,6 +1,7 @@
 import ArgumentParser
 
-/// `kv --help`: the everyday commands, on one screen. `kv help all` has the parser's complete list.
+/// The text of `kv --help`, which lists the everyday commands on one screen. `kv help all` shows ArgumentParser's
+/// complete list.
 enum HelpOverview {
     private static let groups: [(title: String, commands: [any ParsableCommand.Type])] = [
         ("Start", [MakeConfiguration.self, Up.self, RunNode.self]),

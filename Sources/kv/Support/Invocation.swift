@@ -57,13 +57,13 @@ enum Invocation {
             command = child
             path.append(remaining.removeFirst())
         }
-        // Without a command, fail. Printing the help would look like success to a service manager.
+        // Fail if there is no command. Printing the help instead would look like success to a service manager.
         guard !path.isEmpty || !remaining.isEmpty else { throw ValidationError("no command was specified") }
         return path + options + remaining
     }
 
-    /// Returns the message, with the command's usage, for a usage error that the command found while running. The
-    /// parser would add the usage of `kv` itself instead.
+    /// Formats a usage error that `command` threw while running, and adds that command's usage. ArgumentParser would
+    /// add the usage of `kv` itself instead. Returns `nil` for other errors.
     static func message(for error: any Error, in command: any ParsableCommand.Type) -> String? {
         guard let error = error as? ValidationError, let path = path(to: command, from: KV.self) else { return nil }
         return """

@@ -48,8 +48,8 @@ struct NodeSet {
             _ = try await client.request(
                 .post, "/join?name=\(name)-\(number)&configured=true&ttl=\(Self.invitationTTLSeconds)")
         }
-        // Skip the restart check if nodes are being added, because the readiness probe of the new last node then
-        // already delays a rolling restart.
+        // Skip the restart check if nodes are being added. The highest-numbered node is then a new one, and its
+        // readiness probe already delays a rolling restart.
         if let last = members[count - 1], missing.isEmpty { try await requireSafeToRestart(last) }
     }
 
@@ -62,7 +62,8 @@ struct NodeSet {
     }
 
     /// Starts draining the surplus nodes, and throws a transient failure so that the caller waits for the drain. Checks
-    /// first that enough healthy nodes remain, because the controller would reject only the last of the removals.
+    /// first that enough healthy nodes remain, because the controller checks each removal separately: it would accept
+    /// the first removals and reject only the one that leaves too few nodes.
     private func drain(_ surplus: [NodeDocument], to remaining: [NodeDocument], factor: Int) async throws -> Never {
         let names: String = surplus.map(\.name).joined(separator: ", ")
         let unhealthy: [NodeDocument] = remaining.filter { [.failed, .down, .degraded, .draining].contains($0.state) }
@@ -87,8 +88,9 @@ struct NodeSet {
                 + "changed. Keep at least \(factor) nodes, or first run `kv policy --replicas \(nodes)`")
     }
 
-    /// Withdraws the invitations of an earlier scale-up whose nodes have not joined. The invited numbers and the
-    /// members' numbers together have no gaps, so the search ends at the first uninvited number above all members.
+    /// Withdraws the invitations of an earlier scale-up whose nodes have not joined, for node numbers from `count`
+    /// upward. The numbers of the invited nodes and the joined nodes together have no gaps, so the search ends at the
+    /// first uninvited number above all joined nodes.
     private func withdrawInvitations(except members: Set<Int>) async throws {
         for number in count..<Self.maximumCount where !members.contains(number) {
             let wasInvited: Bool = try await sendIfNodeExists(.delete, "/nodes/\(name)-\(number)")
@@ -96,8 +98,9 @@ struct NodeSet {
         }
     }
 
-    /// Throws a transient failure while a partition of the node lacks a replica or a leader. Only this check protects
-    /// the first step of a rolling restart, because Kubernetes restarts the last pod even if other pods are down.
+    /// Throws a transient failure while a partition of the node lacks a replica or a leader. Nothing else protects the
+    /// first step of a rolling restart, because Kubernetes begins by restarting the highest-numbered pod even if other
+    /// pods are down.
     private func requireSafeToRestart(_ node: NodeDocument) async throws {
         guard node.state != .down, node.state != .failed else { return }
         let degradedPartitionCount: Int = try await client.fetchDocument("/partitions", as: PartitionsDocument.self)

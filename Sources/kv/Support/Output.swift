@@ -36,8 +36,8 @@ enum Output {
         return Array(line.utf8)
     }
 
-    /// Formats a JSON document with a final newline. JSON allows DEL and C1 controls in strings; on a terminal they are
-    /// replaced with equivalent JSON escapes.
+    /// Formats a JSON document with a final newline. JSON allows DEL and C1 control characters in strings; on a
+    /// terminal they are replaced with equivalent JSON escapes.
     static func json(_ bytes: [UInt8], isTerminal: Bool = Output.isTerminal) -> [UInt8] {
         let document = bytes.last == UInt8(ascii: "\n") ? bytes : bytes + [UInt8(ascii: "\n")]
         guard isTerminal else { return document }

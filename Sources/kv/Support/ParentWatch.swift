@@ -2,7 +2,8 @@ import Glibc
 import KVProtocols
 import KVServer
 
-/// Makes a `ChildProcess` exit with its parent, even if the parent is killed and a backend hangs in the child.
+/// Makes a `ChildProcess` exit with its parent, even if the parent is killed while the child is stuck in a backend
+/// call.
 enum ParentWatch {
     /// The flag that makes any command exit with its parent. It must be the first argument.
     static let flag = "--exit-with-parent"

@@ -3,8 +3,8 @@ import CArguments
 import Glibc
 import KVServer
 
-/// Preserves arguments that are not UTF-8, such as the names of old files. Swift replaces their invalid bytes, which
-/// would change values and make distinct keys collide.
+/// Preserves arguments that are not UTF-8, such as file names in a legacy encoding. Swift replaces their invalid bytes,
+/// which would change values and make distinct keys collide.
 enum RawArguments {
     private static let argumentBytes: [[UInt8]] = (0..<kv_argument_count()).compactMap { index in
         kv_argument(index).map { Array(UnsafeRawBufferPointer(start: $0, count: strlen($0))) }
@@ -23,7 +23,7 @@ enum RawArguments {
     /// The bytes of an argument as they were typed.
     static func bytes(of argument: String) -> [UInt8] { invalidArguments[argument] ?? Array(argument.utf8) }
 
-    /// Checks the encoding of the arguments. Only values may contain arbitrary bytes.
+    /// Checks the encoding of the arguments. Only the value of `kv put` may contain arbitrary bytes.
     /// - Throws: `ValidationError` if any other argument is not valid UTF-8.
     static func checkEncoding(_ command: any ParsableCommand) throws {
         let value = (command as? Put)?.value

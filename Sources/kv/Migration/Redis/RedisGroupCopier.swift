@@ -34,8 +34,8 @@ struct RedisGroupCopier: Sendable {
     let target: RedisConnection
     let key: Bytes
 
-    /// Returns `nil` if consumer groups can be copied. Otherwise returns the reason why they cannot, and whether the
-    /// stream may have any groups.
+    /// Returns `nil` if consumer groups can be copied. Otherwise returns why they cannot (`cause`), and whether the
+    /// source's stream may have any groups (`mayHaveGroups`).
     func unsupportedReason() async throws -> (cause: String, mayHaveGroups: Bool)? {
         let groups: Reply = try await source.call(
             RedisCommand("XINFO", Bytes("GROUPS"), key), budget: Self.maximumReplyBytes)
@@ -45,9 +45,10 @@ struct RedisGroupCopier: Sendable {
         return ("upgrade the cluster and run `kv upgrade finish` first", groups != .array([]))
     }
 
-    /// Copies the counters and groups to a temporary key.
-    /// - Parameter temporaryKey: the key on the target. It already holds the stream's `length` entries, or does not
-    ///   exist if `length` is 0.
+    /// Copies the stream's counters and groups to a temporary key on the target.
+    /// - Parameters:
+    ///   - temporaryKey: the key that already holds the stream's entries. It does not exist if the stream is empty.
+    ///   - length: the number of entries in the stream.
     func copy(to temporaryKey: Bytes, length: Int64) async throws {
         let stream: Fields = try Self.fields(await info(at: source, "STREAM"))
         // Redis versions before 7.0 do not report these counters.

@@ -130,8 +130,8 @@ struct RedisImporter {
         }
     }
 
-    /// Waits for one of the concurrent copies and reports its result. If the value was too large for the small budget,
-    /// copies it with the large budget first.
+    /// Waits for one of the concurrent copies and reports its result. If the value exceeded the small budget, copies it
+    /// again with the large budget, and reports that result instead.
     private func finishNextCopy(_ copies: inout Copies, _ database: Int) async throws {
         guard let small = try await copies.next() else { return }
         let key = small.key

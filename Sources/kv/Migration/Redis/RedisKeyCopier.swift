@@ -32,8 +32,8 @@ struct RedisKeyCopier: Sendable {
 
     /// Thrown when another client has changed the key on the source or the target.
     private struct ConcurrentChange: Error {
-        /// Whether the value is a list that is short enough for the next attempt to read with one command, without
-        /// stalling the source.
+        /// Whether the value is a list that is short enough to read with one command without stalling the source. If
+        /// so, the next attempt reads it that way.
         var isShortList: Bool = false
     }
 

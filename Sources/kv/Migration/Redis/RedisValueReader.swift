@@ -53,8 +53,9 @@ struct RedisValueReader {
         return true
     }
 
-    /// Whether the elements that were read still match the source. Lists are read by index, so a concurrent pop or trim
-    /// can shift elements from a later page to an earlier page without changing the length.
+    /// Whether the elements that were read still match the source. Only a list that took several pages is checked, by
+    /// reading it again. Lists are read by index, so a concurrent pop or trim can shift elements from a later page to
+    /// an earlier page without changing the length.
     func stillMatchesSource() async throws -> Bool {
         guard type == .list, replyCount > 1 else { return true }
         var secondReader: RedisValueReader = RedisValueReader(
@@ -63,7 +64,8 @@ struct RedisValueReader {
         return secondReader.listDigest.finalize() == listDigest.finalize()
     }
 
-    /// Returns the next chunk, which is never empty, or `nil` at the end. A scan may return an element twice.
+    /// Returns the next chunk, which is never empty, or `nil` at the end. A chunk is a part of a page that is small
+    /// enough to write at once. An element of a set, hash or sorted set may be returned twice.
     mutating func next() async throws -> RedisElements? {
         while chunks.isEmpty, let cursor {
             let reply = try await source.call(command(at: cursor), budget: budget.rawValue)

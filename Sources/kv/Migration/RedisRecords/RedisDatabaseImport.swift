@@ -2,7 +2,8 @@ import KVClient
 import KVDocuments
 import KVProtocols
 
-/// Collects the records of one Redis database from an export, and then writes them to the cluster.
+/// Collects the records of one Redis database from an export, and then writes them to the cluster. Here a database is
+/// everything under one hash tag `{NAME}`, including all the numbered databases that SELECT chooses from.
 ///
 /// The records refer to each other: a large collection consists of a head record, stored under the collection's key,
 /// and a tree of pages, stored as internal records. The records are therefore written only if none is missing, and only
@@ -14,8 +15,8 @@ final class RedisDatabaseImport {
     private let keyRecords: EntrySpool = EntrySpool()
     private let reclaimTasks: EntrySpool = EntrySpool()
     private var recordDigests: Set<Int> = []
-    /// The sum of the checksums of each tree's head record and pages, by tree ID. `RedisRecordValue.linkChecksum`
-    /// returns each record's share of this sum. The sum is 0 if the tree is complete.
+    /// The checksum of each tree, by tree ID: the sum of the shares that `RedisRecordValue.linkChecksum` returns for
+    /// its head record and pages. The sum is 0 if the tree is complete.
     private var treeChecksums: [UInt64: UInt64] = [:]
     private var headKeysByTree: [UInt64: Key] = [:]
 

@@ -10,14 +10,14 @@ import KVProtocols
 /// deferred to `RedisDatabaseImport`.
 struct RedisImportGuard: ImportSource {
     /// What the target cluster already stores for a database: its root record, and whether any collection has pages.
-    /// Pages are checked only if the import overwrites.
+    /// `hasPages` is always `false` unless the import overwrites existing keys.
     private struct TargetDatabase {
         var root: [UInt8]?
         var hasPages: Bool = false
     }
 
-    /// The maximum number of hash tags to look up as possible Redis databases. If an input has more, they belong to an
-    /// application rather than to Redis databases, and a request for each tag would slow the import down.
+    /// The maximum number of hash tags to look up as possible Redis databases. An input with more tags is assumed to
+    /// use them for an application's own keys, and a request for each tag would slow the import down.
     private static let maximumInspections: Int = 1_000
 
     private(set) var source: ExportReader
@@ -94,8 +94,8 @@ struct RedisImportGuard: ImportSource {
                     root: try await databases.root(of: database),
                     hasPages: overwrites ? try await databases.hasCollectionPages(database) : false)
             } catch let failure as CommandFailure where failure.httpStatus == 403 {
-                // Assume that there is no database, because a token that is restricted to a longer prefix cannot read
-                // the database's records.
+                // A token for a key prefix longer than `{NAME}` cannot read the database's records. In that case,
+                // assume that there is no database.
                 return TargetDatabase()
             }
         }

@@ -73,7 +73,7 @@ struct RedisRecordExport {
     }
 
     /// Throws a transient failure if the scan caught a large Redis command partway through applying its writes (its
-    /// write set). Collections can then be incomplete, which an import would reject.
+    /// write set). The export could then contain incomplete collections, which an import would reject.
     private static func requireNoWriteSet(in backupPages: PageSpool, of database: String) throws {
         let root: Key = RedisRecord.rootKey(of: database)
         try backupPages.replay { backupPage in
