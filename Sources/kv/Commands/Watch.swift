@@ -77,7 +77,8 @@ struct Watch: AsyncParsableCommand {
         let client = target.client(node: node)
         while true {
             // Leaders keep only recent changes, so a delayed reconnect could miss some. The delay therefore counts from
-            // the start of this attempt, and a stream that has been open for a while reconnects immediately.
+            // the start of this attempt, not from its end. If the stream stays open for longer than the delay, the
+            // watch reconnects immediately.
             let nextAttempt = ContinuousClock.now + Watch.retryDelay
             do {
                 var events = try await client.events(path, after: state.resumePosition, heartbeatSeconds: seconds)
@@ -157,7 +158,7 @@ private struct WatchState {
 
     private func show(_ event: EventParser.Event, _ change: Change?) {
         guard format == .raw else {
-            // The event's name becomes a field of the document.
+            // Insert the event's name as the first field of the JSON object in `event.data`.
             let fieldsAfterBrace = event.data.dropFirst()
             return Terminal.write(Output.json(Array("{\"event\":\"\(event.name)\",".utf8) + fieldsAfterBrace))
         }

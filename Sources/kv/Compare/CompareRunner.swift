@@ -21,7 +21,7 @@ struct CompareRunner: Sendable {
     func run() async throws -> [CompareRow] {
         // A closed standard error must not terminate the process before it has cleaned up.
         signal(SIGPIPE, SIG_IGN)
-        // Under nohup, SIGHUP is ignored, and must stay ignored.
+        // Under nohup, SIGHUP is ignored, and must stay ignored. `signal` returns the previous handler.
         let ignoresHangUp = unsafeBitCast(signal(SIGHUP, SIG_IGN), to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self)
         let signals = await UnixSignalsSequence(trapping: [.sigint, .sigterm] + (ignoresHangUp ? [] : [.sighup]))
         defer { progress.end() }
@@ -144,13 +144,13 @@ struct CompareRunner: Sendable {
     ) async throws -> ChildOutcome {
         try Task.checkCancellation()
         onProgress(0)
-        // The durability check creates its own subdirectories. Run it outside the directory of the measured store, so
-        // that a crash cannot leave them there.
+        // Only measurements run in the backend's own directory. The durability check creates subdirectories, which a
+        // crash would otherwise leave in the directory of the measured store.
         let directory = if case .measure = work { "\(workspace)/\(index)" } else { workspace }
         let job = CompareWorker.Job(
             backend: backends[index], work: work, plan: plan, dataFile: "\(workspace)/data", directory: directory)
         let childOutput = ChildOutput()
-        // This path still names the running binary if an upgrade replaces the file.
+        // `/proc/self/exe` still names the running binary after an upgrade has replaced its file.
         let child = try ChildProcess(executable: "/proc/self/exe", arguments: CompareWorker.arguments(for: job)) {
             line in
             switch CompareWorker.message(in: line) {

@@ -25,8 +25,9 @@ struct ListenAddresses {
         return host
     }
 
-    /// Returns a free address: the preferred port, or else a random port at or above `fallback`. The choice is random
-    /// so that nodes that start together rarely collide.
+    /// Returns a free address on `host`. Uses `preferredPort` if it is free, except on loopback. Otherwise picks a
+    /// random port from the `fallbackPortCount` ports that start at `fallback`, so that nodes that start together
+    /// rarely collide.
     func freeAddress(on host: String, preferring preferredPort: Int, fallback: Int) async throws -> NetworkAddress {
         // Skip the preferred port on loopback, where other joining nodes and other clusters share the machine.
         let isLoopback = Self.address(host: host, port: preferredPort)?.isLoopback == true

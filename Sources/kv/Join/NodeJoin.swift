@@ -64,8 +64,9 @@ struct NodeJoin {
         return try directory.configuration().nodeName == file.cluster.name ? file : nil
     }
 
-    /// Rejoins as a new member with the saved settings. The old data is moved aside once the controller has confirmed
-    /// the new invitation, which means that the cluster has agreed to discard that data.
+    /// Rejoins the cluster as a new node, with the saved settings. The old data is moved aside only after the
+    /// controller has confirmed the new invitation. That confirmation means that the cluster has agreed to discard the
+    /// data.
     private func rejoinAsNewMember(_ file: InvitationFile) async throws -> ClusterConfiguration {
         let rejoiningDirectory = RejoiningDirectory(path: directory.path)
         try rejoiningDirectory.requireUsable()
@@ -175,8 +176,8 @@ struct NodeJoin {
             }
             guard let address else { continue }
             configuration.set(node: prefix + "listen", to: address.description)
-            // Advertise `host` instead of a wildcard address, and instead of any host other than the invitation's,
-            // because the certificate is valid only for the invitation's host.
+            // Advertise `host` if the listen address is a wildcard. Also advertise it if the invitation names a host
+            // and the node listens on a different one, because the certificate is valid only for the invitation's host.
             guard address.isWildcard || invitation.host != nil && address.host != host else { continue }
             configuration.set(
                 node: prefix + "advertise", to: ListenAddresses.address(host: host, port: address.port)?.description)
@@ -202,7 +203,8 @@ struct NodeJoin {
     static func defaultBackend(
         clusterBackend: String?, options: [String], in list: [BackendFactory] = BackendRegistry.standard
     ) -> String {
-        // Earlier releases defaulted to sqlite, so existing commands can pass its options without naming it.
+        // Earlier releases defaulted to sqlite, so existing command lines may pass sqlite's options without
+        // `--backend`.
         let candidates = [clusterBackend, BackendRegistry.defaultType, "sqlite"]
             .compactMap { type in list.first { $0.type == type } }
             .filter { !$0.loadsLibrary && BackendRegistry.isInstalled(type: $0.type, in: list) }

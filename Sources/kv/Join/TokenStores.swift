@@ -12,7 +12,7 @@ protocol TokenStore {
     /// Creates a token and prints it.
     func add(_ name: String, rights: Grant.Rights, prefix: String?) async throws
     /// Revokes the tokens with this name.
-    /// - Parameter id: selects one of these tokens.
+    /// - Parameter id: if not `nil`, only the token with this ID is revoked.
     func revoke(_ name: String, id: String?) async throws
     func backup() async throws -> TokenLedger
     /// Merges a backup into the tokens, and returns the number of valid tokens afterwards.
@@ -108,7 +108,8 @@ struct ClusterTokens: TokenStore {
     }
 }
 
-/// Edits `tokens.json`, from which this machine's processes propagate the change to the cluster.
+/// Manages tokens by editing `tokens.json`. The `kv` processes on this machine read that file and propagate each change
+/// to the cluster.
 private struct LocalTokens: TokenStore {
     let path: String
     let dataDirectories: [String]

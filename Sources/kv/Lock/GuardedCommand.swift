@@ -82,8 +82,8 @@ final class GuardedCommand: Sendable {
         return result
     }
 
-    /// Calls `body`, which runs the command, and then exits the process with the command's status. Throws the exit code
-    /// for a lost lease instead if the lease was lost.
+    /// Calls `body`, which runs the command, and then exits the process with the command's status.
+    /// - Throws: an `ExitCode` with `leaseLostExitStatus` if the lease was lost, or any other error of `body`.
     func runThenExit(body: () async throws -> kv_watchdog_result) async throws {
         let result: kv_watchdog_result
         do {

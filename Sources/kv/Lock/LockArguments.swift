@@ -1,9 +1,11 @@
 import ArgumentParser
 
 extension Lock {
-    /// Parses a simple, valid `kv lock` command line without ArgumentParser, whose reflection takes a large part of the
-    /// startup time. That time limits how fast a lock can pass from one short command to the next. Returns `nil` for
-    /// any other command line, which ArgumentParser then handles.
+    /// Parses a simple, valid `kv lock` command line without ArgumentParser. Returns `nil` for any other command line,
+    /// which ArgumentParser then handles.
+    ///
+    /// ArgumentParser's reflection takes a large part of the startup time, which limits how fast a lock can pass from
+    /// one short command to the next.
     static func parseFastPath(_ arguments: [String]) -> Lock? {
         var arguments = arguments
         if arguments.count > 2, arguments[0] == "--url" {

@@ -2,8 +2,8 @@ import KVHTTP
 import KVProtocols
 import KVSystem
 
-/// One entry of an export file. The entry's fields identify the format, so entries that were extracted from an export
-/// with jq can also be imported.
+/// One entry of an export file. The format is detected from the entry's own fields, so entries that were extracted from
+/// an export with jq can also be imported.
 struct ExportRecord {
     enum Format { case kv, etcd, consul }
 

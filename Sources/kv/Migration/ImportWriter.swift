@@ -5,9 +5,9 @@ import KVSystem
 
 /// Writes the entries of an import or a restore to the cluster, in batches whose keys share a slot.
 ///
-/// Every write, except that of `replaceUnreadable`, is conditional on its key being absent or still having the version
-/// just read. A delayed write therefore cannot replace another client's newer value. After an unknown outcome, the keys
-/// are read again.
+/// Every write, except that of `replaceUnreadable`, has a condition: its key must be absent, or must still have the
+/// version that was just read. A delayed write therefore cannot replace another client's newer value. After an unknown
+/// outcome, the keys are read again.
 struct ImportWriter: Sendable {
     private struct Write {
         let entry: ImportEntry
@@ -45,14 +45,17 @@ struct ImportWriter: Sendable {
     /// Whether a write of a single entry sends the absolute expiry time instead of a TTL.
     var sendsAbsoluteExpiry = false
 
-    /// Whether the expiry time `stored` in the cluster matches the time `saved` in a snapshot. Unless `isExact`, the
-    /// restore sends the expiry as a TTL, which clock skew shifts, so this only compares whether the key expires at
-    /// all.
+    /// Whether a key's expiry time in the cluster (`stored`) matches its expiry time in a snapshot (`saved`). In both,
+    /// 0 means that the key does not expire.
+    /// - Parameter isExact: whether the restore sends absolute expiry times. If so, the times must be within
+    ///   `expiryToleranceMilliseconds`. Otherwise it sends TTLs, which clock skew shifts, so the times match if both
+    ///   are 0 or neither is.
     static func expiryMatches(_ saved: UInt64, stored: UInt64, isExact: Bool) -> Bool {
         isExact ? max(saved, stored) - min(saved, stored) <= expiryToleranceMilliseconds : (saved == 0) == (stored == 0)
     }
 
-    /// Whether this is a restore that overwrites existing keys. It writes a key even if the value is already equal.
+    /// Whether this is a restore that overwrites existing keys. Such a restore writes a key even if the key already has
+    /// the same value.
     private var isOverwritingRestore: Bool { overwrites && purpose == .restoring }
 
     func write(_ entries: [ImportEntry]) async throws -> ImportOutcome {

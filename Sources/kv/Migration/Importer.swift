@@ -64,8 +64,8 @@ struct Importer {
     }
 
     private mutating func flushNextSlot(_ requests: inout Requests) async throws {
-        // Neighboring slots belong to one partition, which can batch their transactions. Alternate between several slot
-        // ranges, so that the load is still spread over several partitions.
+        // Neighboring slots usually belong to the same partition, which can batch their transactions, so flush slots in
+        // order. Alternate between several slot ranges, so that the load is still spread over several partitions.
         let rangeCount = 4
         let slot = (flushIndex % rangeCount) * (Slot.count / rangeCount) + flushIndex / rangeCount
         flushIndex = (flushIndex + 1) % Slot.count

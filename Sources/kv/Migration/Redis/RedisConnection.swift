@@ -41,7 +41,8 @@ struct RedisConnection: Sendable {
             let context = url.usesTLS ? try NIOSSLContext(configuration: tls) : nil
             // Pass no server name for an IP address. The certificate is then checked against the socket's address.
             let serverName = (try? SocketAddress(ipAddress: url.address.host, port: 0)) == nil ? url.address.host : nil
-            // Keep a reference to the handler now, because a failed handshake removes it from the channel.
+            // Keep a reference to the `RedisPipeline` handler when it is created. It cannot be looked up later, because
+            // a failed TLS handshake removes it from the channel.
             connection = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
                 .connect(host: url.address.host, port: url.address.port) { channel in
                     channel.eventLoop.makeCompletedFuture {

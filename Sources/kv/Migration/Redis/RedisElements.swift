@@ -4,13 +4,13 @@ import KVRedisCommands
 /// Consecutive elements of a Redis value, with the commands that read, write and compare them.
 struct RedisElements: Sendable {
     /// The maximum number of elements in a chunk. Together with `maximumBytes`, it keeps the write of a chunk well
-    /// within the target's limits for one command, even if each element changes different storage pages.
+    /// within the target server's limits for one command, even if each element changes different storage pages.
     static let maximumCount = 500
     static let maximumBytes = 1 << 20
 
     let type: ValueType
-    /// The elements. Each is a value, a field and value, a member and score, or a stream ID followed by fields and
-    /// values.
+    /// The elements. Each has the parts that `type` requires: a value (string, list or set), a field and its value
+    /// (hash), a member and its score (sorted set), or an ID followed by fields and values (stream).
     let elements: [[Bytes]]
     /// The index of the first element in the whole value.
     let offset: Int
